@@ -1,4 +1,4 @@
-//! Compares flashlock with baselines: an earlier release, its servers alone, and the example shops.
+//! Compares flashlock with baselines: its servers alone, its other designs, and the example shops.
 //!
 //! Both sides run in alternating rounds, and each result is the median of the per-round ratios, so
 //! background load affects both alike. Run `make bench` or `make bench ARGS="refuse"`.
@@ -7,8 +7,6 @@
 mod adapter;
 #[path = "speed/backlog.rs"]
 mod backlog;
-#[path = "speed/baseline.rs"]
-mod baseline;
 #[path = "speed/book.rs"]
 mod book;
 #[path = "../tests/service/tls/certificates.rs"]

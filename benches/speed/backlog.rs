@@ -5,7 +5,7 @@ use std::time::Instant;
 use serde_json::json;
 
 use super::load::Load;
-use super::sale::{CURRENT, Sale, Setup};
+use super::sale::{Sale, Setup};
 use super::testbed::memory_kib;
 use super::{Outcome, Row};
 
@@ -20,7 +20,7 @@ pub async fn backlog() -> Outcome<Vec<Row>> {
         terms: json!({"strategy": "redis-lua", "booking": "async"}),
         ..Setup::default()
     };
-    let mut sale = Sale::open(CURRENT, setup).await?;
+    let mut sale = Sale::open(setup).await?;
     let empty_bytes = redis_bytes(&sale).await?;
 
     // The consumers and jobs keep running, but cannot book while the stock row is locked.

@@ -10,7 +10,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::load::Load;
-use super::sale::{CURRENT, Sale, Setup};
+use super::sale::{Sale, Setup};
 use super::testbed::create_activity;
 use super::{Outcome, Row};
 
@@ -27,7 +27,7 @@ pub async fn console(rounds: usize) -> Outcome<Vec<Row>> {
         terms: json!({}),
         ..Setup::default()
     };
-    let sale = Sale::open(CURRENT, setup).await?;
+    let sale = Sale::open(setup).await?;
     let http = flashlock_platform::http::http_client().no_proxy().build()?;
     for _ in 0..OTHER_ACTIVITIES {
         create_activity(&http, &sale.service, json!({})).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::load::Load;
-use super::sale::{CURRENT, Sale, Setup};
+use super::sale::{Sale, Setup};
 use super::{Outcome, Row, median};
 
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -100,7 +100,7 @@ impl Pair {
             skus: Some(self.skus),
             ..Setup::default()
         };
-        let mut sale = Sale::open(CURRENT, setup).await?;
+        let mut sale = Sale::open(setup).await?;
         if let Some(sql) = self.preparation {
             sqlx::raw_sql(sql).execute(&mut sale.database).await?;
         }

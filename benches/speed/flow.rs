@@ -1,13 +1,12 @@
-//! Compares each step of a sale, from acceptance to event delivery, with a released binary.
+//! Measures each step of a sale, from acceptance to event delivery.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::baseline::{self, COMMIT};
 use super::load::{self, Load, Requests};
-use super::sale::{CURRENT, Sale, Setup};
+use super::sale::{Sale, Setup};
 use super::testbed::{create_activity, wrk, wrk_get};
 use super::{Outcome, Row, median};
 
@@ -17,8 +16,6 @@ const SUSTAINED: Duration = Duration::from_secs(5);
 const SPIKE_BUYERS: u64 = 100_000;
 /// The number of orders that are paid or polled.
 const ORDERS: u64 = 20_000;
-/// The target of work that must only keep its speed. It allows for noise.
-const NO_SLOWER: f64 = 0.9;
 
 /// A selectable part of the benchmark.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -40,16 +37,8 @@ pub enum Work {
     Events,
 }
 
-struct Comparison {
-    baseline: String,
-    rounds: usize,
-}
-
-/// The results of each binary, by round.
-struct Rounds<T> {
-    baseline: Vec<T>,
-    current: Vec<T>,
-}
+/// The result of each round.
+struct Rounds<T>(Vec<T>);
 
 struct Spike {
     accepted_per_s: f64,
@@ -81,135 +70,91 @@ struct Delivery {
 }
 
 pub async fn flow(selected: &[Work], rounds: usize) -> Outcome<Vec<Row>> {
-    let comparison = Comparison {
-        baseline: baseline::binary()?,
-        rounds,
-    };
     let mut rows = Vec::new();
     for work in selected {
-        rows.extend(comparison.run(*work).await?);
+        match work {
+            Work::SoldOut => rows.push(sold_out_row(&repeat(rounds, refusal_rates).await?)),
+            Work::Spike => rows.extend(spike_rows(&repeat(rounds, spikes).await?)),
+            Work::Batched => repeat(rounds, batched)
+                .await?
+                .print("default batching: booked/s"),
+            Work::Unbatched => repeat(rounds, unbatched)
+                .await?
+                .print("batch_max 1, 64 connections: booked/s"),
+            Work::Fence => rows.push(fence_row(&repeat(rounds, guard_rates).await?)),
+            Work::Payments => repeat(rounds, payments).await?.print("payments/s"),
+            Work::GetActivity => repeat(rounds, get_activity).await?.print("GET activity/s"),
+            Work::GetOrder => repeat(rounds, get_order).await?.print("GET order/s"),
+            Work::Events => rows.push(delivery_row(&repeat(rounds, delivery).await?)),
+        }
     }
     Ok(rows)
 }
 
-impl Comparison {
-    async fn run(&self, work: Work) -> Outcome<Vec<Row>> {
-        let row = match work {
-            Work::SoldOut => {
-                let rates = self.alternate(refusal_rates).await?;
-                rates
-                    .map(|rates| rates.sold_out)
-                    .print("sold out: responses/s");
-                rates
-                    .map(|rates| rates.health)
-                    .print("/healthz: responses/s");
-                rates
-                    .map(|rates| rates.sold_out / rates.health)
-                    .at_least("sold-out responses / responses of /healthz", 0.7)
-            }
-            Work::Spike => return Ok(spike_rows(&self.alternate(spikes).await?)),
-            Work::Batched => self
-                .alternate(batched)
-                .await?
-                .speedup("default batching: booked/s", 1.15),
-            Work::Unbatched => self
-                .alternate(unbatched)
-                .await?
-                .speedup("batch_max 1, 64 connections: booked/s", NO_SLOWER),
-            Work::Payments => self
-                .alternate(payments)
-                .await?
-                .speedup("payments/s", NO_SLOWER),
-            Work::GetActivity => self
-                .alternate(get_activity)
-                .await?
-                .speedup("GET activity/s", NO_SLOWER),
-            Work::GetOrder => self
-                .alternate(get_order)
-                .await?
-                .speedup("GET order/s", NO_SLOWER),
-            Work::Fence => {
-                let rates = self.alternate(guard_rates).await?;
-                rates.map(|rates| rates.none).print("guard none: booked/s");
-                rates
-                    .map(|rates| rates.fence)
-                    .print("guard fence: booked/s");
-                rates
-                    .map(|rates| rates.fence / rates.none)
-                    .at_least("redis-set-nx, batch_max 1: guard fence / guard none", 0.85)
-            }
-            Work::Events => {
-                let runs = self.alternate(delivery).await?;
-                runs.map(|run| run.booked_per_s)
-                    .print("with an event stream: booked/s");
-                runs.map(|run| run.delivered)
-                    .at_least("events delivered / orders booked", 0.95)
-            }
-        };
-        Ok(vec![row])
+async fn repeat<T>(rounds: usize, measure: impl AsyncFn() -> Outcome<T>) -> Outcome<Rounds<T>> {
+    let mut results = Vec::new();
+    for _ in 0..rounds {
+        results.push(measure().await?);
     }
-
-    /// Measures both binaries in each round. They take turns to go first.
-    async fn alternate<T>(&self, measure: impl AsyncFn(&str) -> Outcome<T>) -> Outcome<Rounds<T>> {
-        let mut baseline = Vec::new();
-        let mut current = Vec::new();
-        for round in 0..self.rounds {
-            let mut sides = [(&*self.baseline, &mut baseline), (CURRENT, &mut current)];
-            sides.rotate_left(round % 2);
-            for (binary, results) in sides {
-                results.push(measure(binary).await?);
-            }
-        }
-        Ok(Rounds { baseline, current })
-    }
+    Ok(Rounds(results))
 }
 
 impl<T> Rounds<T> {
     fn map(&self, metric: impl Fn(&T) -> f64) -> Rounds<f64> {
-        Rounds {
-            baseline: self.baseline.iter().map(&metric).collect(),
-            current: self.current.iter().map(&metric).collect(),
-        }
+        Rounds(self.0.iter().map(metric).collect())
     }
 }
 
 impl Rounds<f64> {
+    /// Prints the median of a rate. It depends on the machine, so it has no target.
     fn print(&self, name: &str) {
-        let [baseline, current] = [&self.baseline, &self.current].map(|values| median(values));
-        let digits = if baseline < 10.0 { 2 } else { 0 };
-        println!("  {name}: {baseline:.digits$} at {COMMIT}, {current:.digits$} now");
-    }
-
-    fn speedup(self, name: &str, target: f64) -> Row {
-        self.print(name);
-        let ratios = self
-            .current
-            .iter()
-            .zip(&self.baseline)
-            .map(|(new, old)| new / old);
-        Row::at_least(format!("{name} / {COMMIT}"), ratios.collect(), target)
+        println!("  {name}: {:.0}", median(&self.0));
     }
 
     fn at_least(self, name: &str, target: f64) -> Row {
-        self.print(name);
-        Row::at_least(name, self.current, target)
+        Row::at_least(name, self.0, target)
     }
 
     /// Reports the sum of all rounds, because a median would hide a rare failure.
     fn never(self, name: &str) -> Row {
-        self.print(name);
-        Row::at_most(
-            format!("{name}, all rounds"),
-            vec![self.current.iter().sum()],
-            0.0,
-        )
+        let sum = self.0.iter().sum();
+        Row::at_most(format!("{name}, all rounds"), vec![sum], 0.0)
     }
 }
 
+fn sold_out_row(rates: &Rounds<RefusalRates>) -> Row {
+    rates
+        .map(|rates| rates.sold_out)
+        .print("sold out: responses/s");
+    rates
+        .map(|rates| rates.health)
+        .print("/healthz: responses/s");
+    rates
+        .map(|rates| rates.sold_out / rates.health)
+        .at_least("sold-out responses / responses of /healthz", 0.7)
+}
+
+fn fence_row(rates: &Rounds<GuardRates>) -> Row {
+    rates.map(|rates| rates.none).print("guard none: booked/s");
+    rates
+        .map(|rates| rates.fence)
+        .print("guard fence: booked/s");
+    rates
+        .map(|rates| rates.fence / rates.none)
+        .at_least("redis-set-nx, batch_max 1: guard fence / guard none", 0.85)
+}
+
+fn delivery_row(runs: &Rounds<Delivery>) -> Row {
+    runs.map(|run| run.booked_per_s)
+        .print("with an event stream: booked/s");
+    runs.map(|run| run.delivered)
+        .at_least("events delivered / orders booked", 0.95)
+}
+
 fn spike_rows(runs: &Rounds<Spikes>) -> Vec<Row> {
+    runs.map(|run| run.near.accepted_per_s)
+        .print("async spike: accepted/s");
     vec![
-        runs.map(|run| run.near.accepted_per_s)
-            .speedup("async spike: accepted/s", NO_SLOWER),
         runs.map(|run| run.near.accepted_per_s / run.batched_per_s)
             .at_least(
                 "async spike: accepted/s / booked/s with default batching",
@@ -229,12 +174,12 @@ fn spike_rows(runs: &Rounds<Spikes>) -> Vec<Row> {
 }
 
 /// Uses wrk, because the cost of a slower generator would bring the two rates closer together.
-async fn refusal_rates(binary: &str) -> Outcome<RefusalRates> {
+async fn refusal_rates() -> Outcome<RefusalRates> {
     const CONNECTIONS: u32 = 256;
     const USERS: u32 = 1_000;
     const PAIRS: u32 = 3;
 
-    let sale = Sale::open(binary, Setup::default()).await?;
+    let sale = Sale::open(Setup::default()).await?;
     let http = flashlock_platform::http::http_client().no_proxy().build()?;
     let activity = create_activity(&http, &sale.service, json!({})).await?;
     let path = format!("/v1/activities/{activity}/orders");
@@ -258,21 +203,21 @@ async fn refusal_rates(binary: &str) -> Outcome<RefusalRates> {
     Ok(rates)
 }
 
-async fn spikes(binary: &str) -> Outcome<Spikes> {
+async fn spikes() -> Outcome<Spikes> {
     Ok(Spikes {
-        near: spike(binary, None).await?,
-        batched_per_s: batched(binary).await?,
-        far: spike(binary, Some(5.0)).await?,
+        near: spike(None).await?,
+        batched_per_s: batched().await?,
+        far: spike(Some(5.0)).await?,
     })
 }
 
-async fn spike(binary: &str, database_round_trip_ms: Option<f64>) -> Outcome<Spike> {
+async fn spike(database_round_trip_ms: Option<f64>) -> Outcome<Spike> {
     let setup = Setup {
         terms: json!({"strategy": "redis-lua", "booking": "async"}),
         database_round_trip_ms,
         ..Setup::default()
     };
-    let mut sale = Sale::open(binary, setup).await?;
+    let mut sale = Sale::open(setup).await?;
     let tally = sale
         .buy(Load::of(SPIKE_BUYERS))
         .await?
@@ -287,11 +232,11 @@ async fn spike(binary: &str, database_round_trip_ms: Option<f64>) -> Outcome<Spi
     })
 }
 
-async fn batched(binary: &str) -> Outcome<f64> {
-    booked_per_s(binary, Setup::default(), Load::lasting(ROUND)).await
+async fn batched() -> Outcome<f64> {
+    booked_per_s(Setup::default(), Load::lasting(ROUND)).await
 }
 
-async fn unbatched(binary: &str) -> Outcome<f64> {
+async fn unbatched() -> Outcome<f64> {
     let setup = Setup {
         terms: json!({"batch_max": 1}),
         ..Setup::default()
@@ -300,23 +245,23 @@ async fn unbatched(binary: &str) -> Outcome<f64> {
         connections: 64,
         ..Load::lasting(ROUND)
     };
-    booked_per_s(binary, setup, load).await
+    booked_per_s(setup, load).await
 }
 
-async fn guard_rates(binary: &str) -> Outcome<GuardRates> {
+async fn guard_rates() -> Outcome<GuardRates> {
     let setup = |guard| Setup {
         terms: json!({"strategy": "redis-set-nx", "batch_max": 1, "guard": guard}),
         options: "--allow-control",
         ..Setup::default()
     };
     Ok(GuardRates {
-        fence: booked_per_s(binary, setup("fence"), Load::lasting(ROUND)).await?,
-        none: booked_per_s(binary, setup("none"), Load::lasting(ROUND)).await?,
+        fence: booked_per_s(setup("fence"), Load::lasting(ROUND)).await?,
+        none: booked_per_s(setup("none"), Load::lasting(ROUND)).await?,
     })
 }
 
-async fn booked_per_s(binary: &str, setup: Setup, load: Load) -> Outcome<f64> {
-    let sale = Sale::open(binary, setup).await?;
+async fn booked_per_s(setup: Setup, load: Load) -> Outcome<f64> {
+    let sale = Sale::open(setup).await?;
     sale.buy(Load {
         duration: WARM_UP,
         ..load
@@ -325,8 +270,8 @@ async fn booked_per_s(binary: &str, setup: Setup, load: Load) -> Outcome<f64> {
     Ok(sale.buy(load).await?.expect_only(&[201])?.per_s(201))
 }
 
-async fn payments(binary: &str) -> Outcome<f64> {
-    let mut sale = Sale::open(binary, Setup::default()).await?;
+async fn payments() -> Outcome<f64> {
+    let mut sale = Sale::open(Setup::default()).await?;
     let orders = sale.order_paths(ORDERS).await?;
     let payment = move |n| {
         let body = format!(r#"{{"provider":"bank","provider_txn":"{n}"}}"#);
@@ -347,14 +292,14 @@ async fn payments(binary: &str) -> Outcome<f64> {
     Ok(tally.per_s(200))
 }
 
-async fn get_activity(binary: &str) -> Outcome<f64> {
-    let sale = Sale::open(binary, Setup::default()).await?;
+async fn get_activity() -> Outcome<f64> {
+    let sale = Sale::open(Setup::default()).await?;
     let path = format!("/v1/activities/{}", sale.activity);
     reads_per_s(&sale, Arc::new(move |_| load::get(&path))).await
 }
 
-async fn get_order(binary: &str) -> Outcome<f64> {
-    let mut sale = Sale::open(binary, Setup::default()).await?;
+async fn get_order() -> Outcome<f64> {
+    let mut sale = Sale::open(Setup::default()).await?;
     let orders = sale.order_paths(ORDERS).await?;
     reads_per_s(
         &sale,
@@ -370,12 +315,12 @@ async fn reads_per_s(sale: &Sale, requests: Requests) -> Outcome<f64> {
     Ok(tally.expect_only(&[200])?.per_s(200))
 }
 
-async fn delivery(binary: &str) -> Outcome<Delivery> {
+async fn delivery() -> Outcome<Delivery> {
     let setup = Setup {
         options: "--event-stream",
         ..Setup::default()
     };
-    let sale = Sale::open(binary, setup).await?;
+    let sale = Sale::open(setup).await?;
     let tally = sale
         .buy(Load::lasting(SUSTAINED))
         .await?

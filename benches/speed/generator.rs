@@ -60,7 +60,7 @@ async fn wrk_rate(connections: u32) -> Outcome<f64> {
         terms: json!({}),
         ..Setup::default()
     };
-    let sale = Sale::open(CURRENT, setup).await?;
+    let sale = Sale::open(setup).await?;
     let http = flashlock_platform::http::http_client().no_proxy().build()?;
     let terms = json!({"skus": [{"sku": "tea", "stock": 1_000_000}]});
     let path = format!(

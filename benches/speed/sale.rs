@@ -44,9 +44,9 @@ pub struct Sale {
 }
 
 impl Sale {
-    /// Starts `binary` and opens an activity that does not sell out. Only one sale can exist at a
+    /// Starts the service and opens an activity that does not sell out. Only one sale can exist at a
     /// time.
-    pub async fn open(binary: &str, mut setup: Setup) -> Outcome<Self> {
+    pub async fn open(mut setup: Setup) -> Outcome<Self> {
         let lab = Lab::of_process();
         let postgres = &lab.shared(&POSTGRES).await?[0];
         postgres
@@ -69,7 +69,7 @@ impl Sale {
         let env = [
             (POSTGRES.option, url),
             flashlock_lab::option(&redis),
-            ("FLASHLOCK_BIN", binary.to_string()),
+            ("FLASHLOCK_BIN", CURRENT.to_string()),
             ("OPTIONS", setup.options.to_string()),
         ];
         let service = lab.start(&FLASHLOCK, &env).await?.remove(0);

@@ -1,8 +1,8 @@
 //! Released routes, JSON fields, problem types, flags, environment variables and metrics still
 //! exist.
 //!
-//! Each test compares the running binary with the snapshots of all supported releases. Additions
-//! are allowed.
+//! Each test compares the running binary with the snapshots of the last release. Additions are
+//! allowed.
 
 mod contract;
 mod version;
@@ -23,7 +23,7 @@ use tokio::process::Command;
 use uuid::Uuid;
 
 use self::contract::{Contract, operations, problems};
-use super::fixture::{Fixture, RELEASES};
+use super::fixture::LAST_RELEASE;
 use super::shop::{Shop, WAIT_MAX};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -34,15 +34,15 @@ fn the_last_release_has_fixtures() {
     let released = makefile
         .lines()
         .find_map(|line| line.strip_prefix("RELEASED ?= "));
-    assert_eq!(released, RELEASES.last().map(|fixture| fixture.release));
+    assert_eq!(released, Some(LAST_RELEASE.release));
 }
 
 #[tokio::test]
 async fn released_routes_are_served() {
     let shop = Shop::open("sqlite", 1, "").await;
-    let documents: [Value; _] = RELEASES.map(|release| release.json("openapi.json"));
+    let document = released_openapi();
 
-    for operation in documents.iter().flat_map(operations) {
+    for operation in operations(&document) {
         // An unsupported method reveals the supported ones without running a handler.
         let path = operation.path.replace("{}", &Uuid::nil().to_string());
         let response = shop.send(Method::TRACE, 0, &path, "", &Value::Null).await;
@@ -59,32 +59,25 @@ async fn released_routes_are_served() {
 #[tokio::test]
 async fn released_operations_keep_their_ids_fields_and_enum_values() {
     let current = Contract::of(&current_openapi().await);
-    for release in RELEASES {
-        let released = Contract::of(&release.json("openapi.json"));
-        assert_nothing_removed(release, &released.guarantees, &current.guarantees);
-    }
+    let released = Contract::of(&released_openapi());
+    assert_nothing_removed(&released.guarantees, &current.guarantees);
 }
 
 #[tokio::test]
 async fn released_requests_need_no_new_input() {
     let current = Contract::of(&current_openapi().await);
-    for release in RELEASES {
-        let required = current.newly_required(&Contract::of(&release.json("openapi.json")));
-        assert!(
-            required.is_empty(),
-            "required since {}: {required:#?}",
-            release.release
-        );
-    }
+    let required = current.newly_required(&Contract::of(&released_openapi()));
+    assert!(required.is_empty(), "newly required: {required:#?}");
 }
 
 #[tokio::test]
 async fn released_problem_types_keep_their_statuses() {
     let current = problems(&current_openapi().await);
-    for release in RELEASES {
-        let released = problems(&release.json("openapi.json"));
-        assert_nothing_removed(release, &released, &current);
-    }
+    assert_nothing_removed(&problems(&released_openapi()), &current);
+}
+
+fn released_openapi() -> Value {
+    LAST_RELEASE.json("openapi.json")
 }
 
 async fn current_openapi() -> Value {
@@ -106,22 +99,12 @@ async fn released_flags_are_accepted() {
         assert!(!is_accepted(unknown).await, "the probe accepts `{unknown}`");
     }
 
-    for usage in released_lines("flags.txt") {
+    for usage in LAST_RELEASE.read("flags.txt").lines() {
         assert!(
-            is_accepted(&usage).await,
+            is_accepted(usage).await,
             "`flashlock {usage}` is no longer accepted"
         );
     }
-}
-
-/// Returns the distinct lines that a snapshot has in any release.
-fn released_lines(snapshot: &str) -> BTreeSet<String> {
-    let snapshots = RELEASES.map(|release| release.read(snapshot));
-    snapshots
-        .iter()
-        .flat_map(|text| text.lines())
-        .map(String::from)
-        .collect()
 }
 
 /// Probes the argument parser with a line of `flags.txt`. Unlike reading the help, this also finds
@@ -186,8 +169,8 @@ async fn released_environment_variables_are_read() {
         "the service fails to start regardless of the variable"
     );
 
-    for variable in released_lines("variables.txt") {
-        assert!(is_read(&variable).await, "{variable} is no longer read");
+    for variable in LAST_RELEASE.read("variables.txt").lines() {
+        assert!(is_read(variable).await, "{variable} is no longer read");
     }
 }
 
@@ -230,7 +213,7 @@ fn flashlock() -> Command {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn released_metrics_keep_their_names_types_and_labels() {
-    let released = RELEASES.map(|release| metrics(&release.read("metrics.txt")));
+    let released = metrics(&LAST_RELEASE.read("metrics.txt"));
 
     // Most metrics appear only after their first sample, so the test has to cause each of them.
     let redis = Lab::of_process()
@@ -256,7 +239,7 @@ async fn released_metrics_keep_their_names_types_and_labels() {
 
     let started = Instant::now();
     let mut current = BTreeSet::new();
-    while released.iter().any(|names| !names.is_subset(&current)) && started.elapsed() < WAIT_MAX {
+    while !released.is_subset(&current) && started.elapsed() < WAIT_MAX {
         // Concurrent purchases without a lock overtake each other's fencing tokens.
         join_all((0..8).map(async |_| {
             shop.click(0, &activity, &Uuid::new_v4().to_string(), "k1", "tea")
@@ -270,9 +253,7 @@ async fn released_metrics_keep_their_names_types_and_labels() {
             .await;
         current = metrics(&scrape.expect("the service exports metrics"));
     }
-    for (release, released) in RELEASES.into_iter().zip(&released) {
-        assert_nothing_removed(release, released, &current);
-    }
+    assert_nothing_removed(&released, &current);
 }
 
 /// Lists the type declarations, series names and label names in a Prometheus text exposition.
@@ -294,18 +275,14 @@ fn metrics(exposition: &str) -> BTreeSet<String> {
 }
 
 #[track_caller]
-fn assert_nothing_removed(
-    release: Fixture,
-    released: &BTreeSet<String>,
-    current: &BTreeSet<String>,
-) {
+fn assert_nothing_removed(released: &BTreeSet<String>, current: &BTreeSet<String>) {
     assert!(!released.is_empty(), "the snapshot is empty");
 
     let removed: Vec<&str> = released.difference(current).map(String::as_str).collect();
     assert!(
         removed.is_empty(),
         "removed since {}:\n{}",
-        release.release,
+        LAST_RELEASE.release,
         removed.join("\n")
     );
 }

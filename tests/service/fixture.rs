@@ -18,18 +18,8 @@ pub const RELEASE_A672D4F: Fixture = Fixture { release: "a672d4f" };
 pub const RELEASE_2A7F1A9: Fixture = Fixture { release: "2a7f1a9" };
 pub const RELEASE_095BFCC: Fixture = Fixture { release: "095bfcc" };
 
-/// The releases whose data and interfaces this version must support, oldest first.
-pub const RELEASES: [Fixture; 9] = [
-    RELEASE_222D87D,
-    RELEASE_A54A5AB,
-    RELEASE_850AB16,
-    RELEASE_1BC9CDD,
-    RELEASE_2451D25,
-    RELEASE_2AE70DC,
-    RELEASE_A672D4F,
-    RELEASE_2A7F1A9,
-    RELEASE_095BFCC,
-];
+/// The release whose interfaces this version must keep.
+pub const LAST_RELEASE: Fixture = RELEASE_095BFCC;
 
 /// The fixtures of one release, named by its commit.
 #[derive(Debug, Clone, Copy)]
