@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use flashlock_lab::{Lab, LabError};
 use flashlock_platform::print_notice;
+use flashlock_service::config::DEFAULT_KEEP_ALIVE_S;
 use flashlock_service::http::{self, ConnectionLimit};
 use flashlock_service::serve::stop_at_signal;
 use flashlock_trial::installed::Selection;
@@ -89,8 +90,15 @@ async fn serve(listener: TcpListener, stop: &CancellationToken) -> Result<(), La
     println!("The demo is running at http://{}/", listener.local_addr()?);
     print_notice(format_args!("Press Ctrl-C to stop it and delete its data."));
 
+    let keep_alive = Duration::from_secs(DEFAULT_KEEP_ALIVE_S);
     tokio::join!(
-        http::serve(listener, router, connections, stop.clone()),
+        http::serve(
+            listener,
+            router.into(),
+            connections,
+            keep_alive,
+            stop.clone()
+        ),
         runner.work(jobs, &deployment),
     );
     Ok(())

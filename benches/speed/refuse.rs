@@ -16,7 +16,9 @@ pub async fn serve() -> Outcome<()> {
     }
     let Command::Serve(config) = flashlock_service::config::parse();
     let refusal = async |_body: axum::body::Bytes| Refusal::Busy;
-    flashlock_service::serve::run(config, Router::new().route("/no-op", post(refusal))).await
+    let role = flashlock_service::serve::Role::Api(Router::new().route("/no-op", post(refusal)));
+    let instruments = config.instruments()?;
+    flashlock_service::serve::run(config, role, instruments).await
 }
 
 /// An activity that rejects purchases for one particular reason.

@@ -15,7 +15,7 @@ use flashlock_document::{Presentation, progress};
 use flashlock_lab::server;
 use flashlock_lab::server::named::ServerOptions;
 use flashlock_platform::print_notice;
-use flashlock_service::config::{self, LogFormat, Options};
+use flashlock_service::config::{self, Config, LogFormat};
 use flashlock_service::serve::{self, Role};
 use flashlock_service::store::Migrator;
 use flashlock_service::{import, logging, tls};
@@ -46,7 +46,7 @@ enum Command {
     Compare(Box<Compare>),
     /// Run the flash-sale service
     #[command(after_help = help::SERVE)]
-    Serve(Box<Options>),
+    Serve(Box<Config>),
     /// Test your own shop for oversells, in any language and without changing its code
     ///
     /// FILE describes how to start the shop, buy from it and read its books; see docs/audit.md.
@@ -113,7 +113,7 @@ enum Command {
     /// Takes the options of `serve`, and serves only /healthz, /readyz and /metrics. It generates
     /// no token, so give it --monitoring-token to read its metrics.
     #[command(mut_arg("listen", |listen| listen.default_value("127.0.0.1:8081")))]
-    Worker(Box<Options>),
+    Worker(Box<Config>),
     /// Create or upgrade the database schema, then exit
     Migrate {
         /// The database: sqlite:FILE, postgres://… or mysql://…
@@ -267,8 +267,8 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
         flashlock_lab::program::restart_without_pgoptions()?;
     }
     let _log_guard = match &command {
-        Command::Serve(options) | Command::Worker(options) => {
-            Some(logging::start_buffered(options.config.log_format))
+        Command::Serve(config) | Command::Worker(config) => {
+            Some(logging::start_buffered(config.log_format))
         }
         _ => {
             logging::start(LogFormat::Text, std::io::stderr);
@@ -280,8 +280,8 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     match command {
         Command::Demo(demo) => demo.run().await?,
         Command::Doctor(doctor) => doctor.run().await?,
-        Command::Serve(options) => run_service(*options, Role::Api(axum::Router::new())).await?,
-        Command::Worker(options) => run_service(*options, Role::Worker).await?,
+        Command::Serve(config) => run_service(*config, Role::Api(axum::Router::new())).await?,
+        Command::Worker(config) => run_service(*config, Role::Worker).await?,
         Command::Migrate { database_url } => migrate(&database_url).await?,
         Command::Completions { shell } => print_completions(shell)?,
         Command::Compare(compare) => compare.run().await?,
@@ -391,26 +391,26 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-async fn run_service(options: Options, role: Role) -> Result<(), Box<dyn std::error::Error>> {
-    let mut instruments = options.instruments()?;
-    if let Some(launch) = &options.lock_adapter {
-        if !options.config.allow_control {
+async fn run_service(config: Config, role: Role) -> Result<(), Box<dyn std::error::Error>> {
+    let mut instruments = config.instruments()?;
+    if let Some(launch) = &config.lock_adapter {
+        if !config.allow_control {
             return Err("--lock-adapter needs --allow-control".into());
         }
         let lock = AdapterLock::start(launch, instruments.journal.clone()).await?;
         instruments.lock = Some(Arc::new(lock));
     }
-    if let Some(extra_statements) = options.ordinary_statements {
-        if !options.config.allow_control {
+    if let Some(extra_statements) = config.ordinary_statements {
+        if !config.allow_control {
             return Err("--ordinary-statements needs --allow-control".into());
         }
-        let mut ordinary = Ordinary::new(&options.config.database_url, extra_statements)?;
-        if let Some(setup) = &options.ordinary_lock {
+        let mut ordinary = Ordinary::new(&config.database_url, extra_statements)?;
+        if let Some(setup) = &config.ordinary_lock {
             ordinary.library = Some(LibraryLock::start(setup).await?);
         }
         instruments.substitute = Some(Arc::new(ordinary));
     }
-    serve::run_with(options, role, instruments).await
+    serve::run(config, role, instruments).await
 }
 
 fn print_completions(shell: Shell) -> io::Result<()> {

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 
-use flashlock_service::config::{Options, Servers};
+use flashlock_service::config::{Config, Servers};
 use flashlock_service::diagnosis::{Check, Report, Status, UntestedDatabase, check_schema};
+use flashlock_service::strategy::Instruments;
 
 const EXIT_CHECK_FAILED: i32 = 1;
 
@@ -14,7 +15,7 @@ pub(super) struct Doctor {
     #[arg(long, env = "FLASHLOCK_STRICT")]
     strict: bool,
     #[command(flatten)]
-    options: Options,
+    config: Config,
 }
 
 impl Doctor {
@@ -39,11 +40,9 @@ impl Doctor {
     }
 
     async fn examine(&self) -> Result<BTreeMap<String, Report>, Box<dyn Error>> {
-        let mut options = self.options.clone();
-        // The journal may belong to a running service.
-        options.config.lock_journal = None;
-        options.check()?;
-        let servers = Servers::with_options(&options).await?;
+        self.config.check()?;
+        // The lock journal may belong to a running service, so it is not opened.
+        let servers = Servers::new(&self.config, Instruments::default()).await?;
 
         let (mut reports, redis) = tokio::join!(
             servers.monitor.examine(),
@@ -51,7 +50,7 @@ impl Doctor {
         );
         for (server, report) in &mut reports {
             if server.starts_with("--database-url") {
-                complete_database_report(&options.config.database_url, report).await;
+                complete_database_report(&self.config.database_url, report).await;
             }
         }
         reports.extend(redis);

@@ -26,7 +26,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use jiff::Timestamp;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
@@ -38,7 +37,7 @@ use crate::gate;
 use crate::store::{Payment, PaymentOutcome, Store};
 use crate::strategy::{Servers, check_control};
 pub use deduct::booking::Outcome;
-pub use jobs::start as start_jobs;
+pub use jobs::start_jobs;
 pub(crate) use reads::ActivitySnapshot;
 pub(crate) use reads::traffic::Traffic;
 pub use reconcile::Reconciliation;
@@ -165,15 +164,6 @@ impl App {
         }
         self.refresh_gate(&*self.sale(id).await?).await;
         Ok(())
-    }
-
-    /// Moves the closing time. Returns `false` if the activity has already ended.
-    pub async fn set_closes_at(&self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
-        let is_moved = self.store.set_closes_at(id, closes_at).await?;
-        if is_moved {
-            self.refresh_gate(&*self.sale(id).await?).await;
-        }
-        Ok(is_moved)
     }
 
     /// Propagates a change in the database to Redis. If this fails, the background job does it.

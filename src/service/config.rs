@@ -20,96 +20,14 @@ use crate::sink::DEFAULT_STREAM_MAX;
 use crate::strategy::Flaw;
 pub use crate::strategy::Servers;
 use crate::strategy::locked::seeded_bug::SeededBug;
-pub(crate) use proxy::{BasePath, DEFAULT_KEEP_ALIVE_S, ProxyOptions};
+pub use proxy::DEFAULT_KEEP_ALIVE_S;
+pub(crate) use proxy::{BasePath, ProxyOptions};
 pub(crate) use secret::DatabaseUrlFile;
 pub(crate) use removed::refuse_removed_variables;
 pub use secret::parse;
 pub use secret::parse_from;
 
-pub const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
-const DEFAULT_AMQP_EXCHANGE: &str = "flashlock.events";
-const DEFAULT_KAFKA_TOPIC: &str = "flashlock.events";
-
-/// All options of the service. [`Config`] has public fields and so cannot grow.
-#[derive(Debug, Clone, Args)]
-pub struct Options {
-    #[command(flatten)]
-    pub config: Config,
-    /// Digest credentials for ZooKeeper. Only this user can then access the lock nodes.
-    #[arg(help_heading = "Servers", long, env = "FLASHLOCK_ZOOKEEPER_AUTH")]
-    #[arg(value_name = "USER:PASSWORD", hide_env_values = true)]
-    pub zookeeper_auth: Option<String>,
-    /// Publish order events to RabbitMQ: amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS.
-    #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_URL")]
-    #[arg(value_name = "URL", hide_env_values = true)]
-    pub amqp_url: Option<String>,
-    /// The topic exchange for order events. It is created if it does not exist.
-    #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
-    #[arg(value_name = "NAME", default_value = DEFAULT_AMQP_EXCHANGE)]
-    pub amqp_exchange: String,
-    /// Append order events to Kafka: HOST:9092,HOST:9092, or for TLS and SASL
-    /// kafkas://USER:PASSWORD@HOST:9093,HOST:9093?sasl=scram-sha-512.
-    #[arg(help_heading = "Events", long, env = "FLASHLOCK_KAFKA_BROKERS")]
-    #[arg(value_name = "BROKERS", hide_env_values = true)]
-    pub kafka_brokers: Option<String>,
-    /// The Kafka topic for order events. It must exist.
-    #[arg(help_heading = "Events", long, env = "FLASHLOCK_KAFKA_TOPIC")]
-    #[arg(value_name = "NAME", default_value = DEFAULT_KAFKA_TOPIC)]
-    pub kafka_topic: String,
-    /// About how many entries the event stream keeps. Each needs about 520 bytes. If a consumer group has
-    /// not acknowledged the oldest, further events wait in the outbox.
-    #[arg(help_heading = "Events", long, env = "FLASHLOCK_EVENT_STREAM_MAX")]
-    #[arg(value_name = "N", default_value_t = DEFAULT_STREAM_MAX)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
-    pub event_stream_max: u64,
-    /// Replace every lock with the adapter process that this JSON describes, for `flashlock verify`.
-    #[arg(long, env = "FLASHLOCK_LOCK_ADAPTER", hide = true)]
-    pub lock_adapter: Option<String>,
-
-    /// Handle purchases with the design flaw behind an incident. Requires --allow-control.
-    #[arg(long, env = "FLASHLOCK_FLAW", hide = true, value_enum)]
-    pub flaw: Option<Flaw>,
-
-    /// Sell the activities of `flashlock compare` that ask for it with ordinary transactions, which
-    /// run this many extra statements. Requires --allow-control.
-    #[arg(long, env = "FLASHLOCK_ORDINARY_STATEMENTS", hide = true)]
-    pub ordinary_statements: Option<u8>,
-    /// Take the lock of those transactions from the library that this JSON describes.
-    #[arg(
-        long,
-        env = "FLASHLOCK_ORDINARY_LOCK",
-        hide = true,
-        requires = "ordinary_statements"
-    )]
-    pub ordinary_lock: Option<String>,
-    #[command(flatten)]
-    pub queue: QueueOptions,
-    #[command(flatten)]
-    pub proxy: ProxyOptions,
-    #[command(flatten)]
-    pub database_url_file: DatabaseUrlFile,
-}
-
-impl From<Config> for Options {
-    fn from(config: Config) -> Self {
-        Self {
-            config,
-            zookeeper_auth: None,
-            amqp_url: None,
-            lock_adapter: None,
-            flaw: None,
-            ordinary_statements: None,
-            ordinary_lock: None,
-            amqp_exchange: DEFAULT_AMQP_EXCHANGE.to_string(),
-            kafka_brokers: None,
-            kafka_topic: DEFAULT_KAFKA_TOPIC.to_string(),
-            event_stream_max: DEFAULT_STREAM_MAX,
-            queue: QueueOptions::default(),
-            proxy: ProxyOptions::default(),
-            database_url_file: DatabaseUrlFile::default(),
-        }
-    }
-}
+pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 
 /// The service's configuration. Options marked with `hide_env_values` are secrets.
 #[derive(Debug, Clone, Args)]
@@ -273,6 +191,59 @@ pub struct Config {
     /// expire orders, deliver events and reconcile stock.
     #[arg(help_heading = "Operation", long, env = "FLASHLOCK_WITHOUT_JOBS")]
     pub without_jobs: bool,
+    /// Digest credentials for ZooKeeper. Only this user can then access the lock nodes.
+    #[arg(help_heading = "Servers", long, env = "FLASHLOCK_ZOOKEEPER_AUTH")]
+    #[arg(value_name = "USER:PASSWORD", hide_env_values = true)]
+    pub zookeeper_auth: Option<String>,
+    /// Publish order events to RabbitMQ: amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_URL")]
+    #[arg(value_name = "URL", hide_env_values = true)]
+    pub amqp_url: Option<String>,
+    /// The topic exchange for order events. It is created if it does not exist.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_AMQP_EXCHANGE")]
+    #[arg(value_name = "NAME", default_value = "flashlock.events")]
+    pub amqp_exchange: String,
+    /// Append order events to Kafka: HOST:9092,HOST:9092, or for TLS and SASL
+    /// kafkas://USER:PASSWORD@HOST:9093,HOST:9093?sasl=scram-sha-512.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_KAFKA_BROKERS")]
+    #[arg(value_name = "BROKERS", hide_env_values = true)]
+    pub kafka_brokers: Option<String>,
+    /// The Kafka topic for order events. It must exist.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_KAFKA_TOPIC")]
+    #[arg(value_name = "NAME", default_value = "flashlock.events")]
+    pub kafka_topic: String,
+    /// About how many entries the event stream keeps. Each needs about 520 bytes. If a consumer group has
+    /// not acknowledged the oldest, further events wait in the outbox.
+    #[arg(help_heading = "Events", long, env = "FLASHLOCK_EVENT_STREAM_MAX")]
+    #[arg(value_name = "N", default_value_t = DEFAULT_STREAM_MAX)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
+    pub event_stream_max: u64,
+    /// Replace every lock with the adapter process that this JSON describes, for `flashlock verify`.
+    #[arg(long, env = "FLASHLOCK_LOCK_ADAPTER", hide = true)]
+    pub lock_adapter: Option<String>,
+
+    /// Handle purchases with the design flaw behind an incident. Requires --allow-control.
+    #[arg(long, env = "FLASHLOCK_FLAW", hide = true, value_enum)]
+    pub flaw: Option<Flaw>,
+
+    /// Sell the activities of `flashlock compare` that ask for it with ordinary transactions, which
+    /// run this many extra statements. Requires --allow-control.
+    #[arg(long, env = "FLASHLOCK_ORDINARY_STATEMENTS", hide = true)]
+    pub ordinary_statements: Option<u8>,
+    /// Take the lock of those transactions from the library that this JSON describes.
+    #[arg(
+        long,
+        env = "FLASHLOCK_ORDINARY_LOCK",
+        hide = true,
+        requires = "ordinary_statements"
+    )]
+    pub ordinary_lock: Option<String>,
+    #[command(flatten)]
+    pub(crate) queue: QueueOptions,
+    #[command(flatten)]
+    pub(crate) proxy: ProxyOptions,
+    #[command(flatten)]
+    pub(crate) database_url_file: DatabaseUrlFile,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -46,12 +46,6 @@ pub(crate) use replicas::{REPLICATION_WAIT_MS, ReplicaSet, ReplicaSets};
 pub(crate) use snapshot::time_ms;
 pub use snapshot::{Hold, Snapshot};
 
-// These are the names that release 222d87d used.
-pub use self::{
-    Reconciled as Healed, Snapshot as Picture, reconcile_one as heal,
-    reconcile_shard as heal_share, shard as share,
-};
-
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
 const ORPHAN_AGE_MS: i64 = 3000;
 /// The most reservations that an activity may have, apart from those that wait in its queue.
@@ -80,12 +74,9 @@ pub trait Admit: Debug + Send + Sync {
         gate: &Gate,
         orders: &[Arc<NewOrder>],
     ) -> RedisResult<Option<Vec<Admission>>>;
-}
 
-/// A method that can also queue the purchases that it admits, in the same atomic step.
-#[async_trait]
-pub(crate) trait Enqueue: Admit {
-    /// Does the same as [`Admit::admit`] while the queue has fewer than `backlog_max` entries.
+    /// Decides as [`Self::admit`] does while the queue has fewer than `backlog_max` entries, and
+    /// queues the admitted orders in the same atomic step.
     async fn enqueue(
         &self,
         queue: &Queue,

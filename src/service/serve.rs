@@ -10,7 +10,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::app::{self, App};
-use crate::config::{Config, Options, Servers};
+use crate::config::{Config, Servers};
 use crate::diagnosis::UntestedDatabase;
 use crate::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, Shortcut};
 use crate::import::OrderIds;
@@ -25,39 +25,26 @@ const LISTEN_BACKLOG: u32 = 4096;
 
 /// The routes that a process serves.
 pub enum Role {
-    /// The whole API, and these extra routes.
+    /// The whole API, and these extra routes, which require the caller scope.
     Api(Router<Arc<App>>),
     /// Only health checks and metrics.
     Worker,
 }
 
-/// Runs the service until SIGTERM or Ctrl-C. `extra_routes` are served with the caller scope.
+/// Runs the service until SIGTERM or Ctrl-C.
 pub async fn run(
-    config: Config,
-    extra_routes: Router<Arc<App>>,
-) -> Result<(), Box<dyn std::error::Error>> {
-    let options = Options::from(config);
-    options.check()?;
-    let instruments = options.instruments()?;
-    instruments.publish();
-    run_with(options, Role::Api(extra_routes), instruments).await
-}
-
-/// Does the same as [`run`], with all options.
-pub async fn run_with(
-    mut options: Options,
+    mut config: Config,
     role: Role,
     instruments: Instruments,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    let config = &options.config;
     match role {
-        Role::Api(_) => options.check()?,
-        Role::Worker => options.check_worker()?,
+        Role::Api(_) => config.check()?,
+        Role::Worker => config.check_worker()?,
     }
     if let Some(bug) = instruments.seeded_bug {
         tracing::warn!(?bug, "running with a seeded locking bug");
     }
-    if let Some(flaw) = options.flaw {
+    if let Some(flaw) = config.flaw {
         tracing::warn!(%flaw, "handling purchases with a deliberate design flaw");
     }
 
@@ -71,7 +58,7 @@ pub async fn run_with(
 
     let connections = ConnectionLimit::of_process();
     let order_ids = OrderIds::load(&config.database_url).await?;
-    let servers = Servers::with_instruments(&options, instruments).await?;
+    let servers = Servers::new(&config, instruments).await?;
     let connector = servers.database.clone();
     let pool_size = config.database_connections_max;
     let store = Store::open_with(&config.database_url, connector, pool_size).await?;
@@ -79,18 +66,17 @@ pub async fn run_with(
     let retention = config
         .retention_days
         .map(|days| Duration::from_hours(u64::from(days) * 24));
-    let app = App::new(store, servers, retention).with_queues(options.queue, config.without_jobs);
+    let app = App::new(store, servers, retention).with_queues(config.queue, config.without_jobs);
     app.check_start().await?;
     let app = Arc::new(app);
 
     // This comes last, so that a start that fails on its servers leaves no file behind.
     if matches!(role, Role::Api(_))
-        && let Some(file) = options.config.ensure_token()?
+        && let Some(file) = config.ensure_token()?
     {
         tracing::info!("the operator's token is in {}", file.display());
     }
-    let config = &options.config;
-    let monitoring = MonitoringAccess::new(config);
+    let monitoring = MonitoringAccess::new(&config);
     if matches!(monitoring, MonitoringAccess::Nobody) {
         tracing::info!("set --monitoring-token to read /metrics and the details of /readyz");
     }
@@ -100,13 +86,13 @@ pub async fn run_with(
     let listener = listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
     tracing::info!(address = %listener.local_addr()?, "listening");
     if matches!(role, Role::Api(_)) {
-        let base_path = options.proxy.base_path.as_ref().map_or("", |path| &path.0);
+        let base_path = config.proxy.base_path.as_ref().map_or("", |path| &path.0);
         let address = reachable(listener.local_addr()?);
         tracing::info!("the console is at http://{address}{base_path}/");
     }
     tokio::spawn(app.servers.all_redis.clone().watch());
     app.servers.monitor.start();
-    let delay = Duration::from_secs(options.proxy.shutdown_delay_s);
+    let delay = Duration::from_secs(config.proxy.shutdown_delay_s);
     tokio::spawn(drain_and_stop(
         signals,
         Arc::clone(&app),
@@ -125,11 +111,11 @@ pub async fn run_with(
                 app: Some(Arc::clone(&app)),
             },
         };
-        if let Some(base_path) = options.proxy.base_path.clone() {
+        if let Some(base_path) = config.proxy.base_path.clone() {
             handlers = base_path.apply(handlers);
         }
-        let keep_alive = Duration::from_secs(options.proxy.keep_alive_s);
-        http::serve_with(listener, handlers, connections, keep_alive, stop.clone()).await;
+        let keep_alive = Duration::from_secs(config.proxy.keep_alive_s);
+        http::serve(listener, handlers, connections, keep_alive, stop.clone()).await;
         app.tasks.close();
         app.tasks.wait().await;
     };

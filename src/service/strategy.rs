@@ -36,7 +36,7 @@ pub use crate::domain::strategy::{
     Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
     StrategyKindIter,
 };
-use crate::gate::{Admit, Enqueue};
+use crate::gate::Admit;
 use crate::store::Store;
 pub use instruments::Flaw;
 pub(crate) use instruments::Instruments;
@@ -101,11 +101,7 @@ impl StrategyKind {
     }
 
     /// Returns how the strategy reserves stock in Redis, if it does.
-    pub fn admit(self) -> Option<&'static dyn Admit> {
-        Some(self.gate_method()?)
-    }
-
-    pub(crate) fn gate_method(self) -> Option<&'static dyn Enqueue> {
+    pub(crate) fn gate_method(self) -> Option<&'static dyn Admit> {
         match self {
             Self::RedisLua => Some(&redis_lua::Lua),
             Self::RedisWatch => Some(&redis_watch::Watch),

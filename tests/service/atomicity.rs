@@ -148,7 +148,8 @@ impl Sweep {
         let observer = Store::open(&url, 1).await.unwrap();
         let injector = Injector::start(database, &shop).await;
         let arguments = ["serve", "--allow-control", "--database-url", &url];
-        let servers = Servers::new(&Arguments::parse_from(arguments).config).await;
+        let servers =
+            Servers::new(&Arguments::parse_from(arguments).config, Default::default()).await;
         Self {
             store: Store::open(injector.url(), 1).await.unwrap(),
             servers: Arc::new(servers.unwrap()),

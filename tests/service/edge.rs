@@ -436,7 +436,14 @@ async fn a_panicking_handler_produces_a_problem_response() {
     let limit = ConnectionLimit::of_process();
     let stop = CancellationToken::new();
     let router = axum::Router::new().route("/", axum::routing::get(panicking_handler));
-    let serving = tokio::spawn(http::serve(listener, router, limit, stop.clone()));
+    let keep_alive = Duration::from_secs(75);
+    let serving = tokio::spawn(http::serve(
+        listener,
+        router.into(),
+        limit,
+        keep_alive,
+        stop.clone(),
+    ));
     for _ in 0..2 {
         let mut stream = TcpStream::connect(address).await.expect("a connection");
         stream

@@ -10,7 +10,7 @@ use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::server::redis::{REDIS, REPLICATED, SENTINEL};
 use flashlock_lab::server::zookeeper::ZOOKEEPER;
 use flashlock_lab::{Lab, Node, Variable};
-use flashlock_service::gate::share;
+use flashlock_service::gate::shard;
 use flashlock_service::strategy::{Renewal, StrategyKind};
 use flashlock_trial::journal::{Event, Step, What};
 use futures::future::{join_all, try_join_all};
@@ -600,7 +600,7 @@ async fn a_sale_goes_on_while_a_redis_cluster_changes() {
     let urls: Vec<String> = nodes[..3].iter().map(Node::url).collect();
     let shop = &Shop::open_on("postgres", 2, "", &[(REDIS.option, urls.join(","))]).await;
     sell_out_while(shop, async |sale| {
-        let tag = share(sale.parse().expect("an id"));
+        let tag = shard(sale.parse().expect("an id"));
         let slot = nodes[0].sh(&format!("redis-cli -h $IP cluster keyslot '{{{tag}}}'")).await.expect("a slot");
         let slot: usize = slot.trim().parse().expect("a number");
         let from = slot * 3 / 16_384; // The masters are the first three, and have a third each.

@@ -52,6 +52,17 @@ pub async fn reconcile(shop: &Shop, activity: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reconciliation_corrects_the_stock_unless_it_is_only_read() {
+    let shop = &Shop::open("sqlite", 1, "--without-jobs").await;
+    let activity = &shop.create("db-version", &[("tea", 5)], json!({})).await;
+
+    shop.execute("UPDATE activity_sku SET available = 1").await;
+    assert_eq!(shop.books(activity).await["stock"][0]["available"], 1);
+    assert_eq!(reconcile(shop, activity).await["stock"][0]["available"], 5);
+    assert_eq!(shop.check_books(activity).await, [5]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refund_takes_effect_once() {
     everywhere(async |shop, strategy, context| {
         let activity = &shop

@@ -83,7 +83,6 @@ impl Precheck {
             last_read: Arc::new(LastRead::new(limits)),
             buyers: Mutex::new(BuyerIndex::new(activity.id)),
         });
-        // "look" is the released value of the metric's label.
         let shared = Arc::clone(&reader);
         let reads = Batcher::taking_turns("look", BATCH_SIZE, 1, move || {
             let reader = Arc::clone(&shared);

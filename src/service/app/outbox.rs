@@ -119,9 +119,7 @@ impl Relay {
             Allowance::Probe => (1, ClaimOrder::NewestFirst),
             Allowance::Nothing => return Ok(false),
         };
-        let claim = store
-            .claim_sendable_events(limit, order, self.sink.lease())
-            .await?;
+        let claim = store.claim_events(limit, order, self.sink.lease()).await?;
 
         for claimed in claim.events {
             let sink = Arc::clone(&self.sink);

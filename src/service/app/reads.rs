@@ -107,7 +107,7 @@ impl Reads {
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
         let store = self.store.for_lists();
-        with_stock(&store, store.activities_in(phase, after, limit).await?).await
+        with_stock(&store, store.activities(phase, after, limit).await?).await
     }
 }
 

@@ -18,7 +18,7 @@ use crate::gate::{self, Hold};
 use crate::store::Book;
 pub(super) use stock::AuditState;
 
-/// The released name of the stock check, in alarms and metrics.
+/// The name of the stock check in alarms and metrics.
 pub(super) const AUDIT_JOB: &str = "stock audit";
 pub(super) const GATE_JOB: &str = "gate reconciliation";
 /// How many activities or shards a job reconciles concurrently.

@@ -12,7 +12,7 @@ use flashlock_lock::redlock::RedLock;
 use flashlock_lock::zookeeper::ZooKeeper;
 use redis::ConnectionInfo;
 
-use super::{Config, Options};
+use super::Config;
 use crate::diagnosis::{
     self, DatabaseProbe, EtcdProbe, Monitor, RedisProbe, RedisUse, ZooKeeperProbe,
 };
@@ -32,28 +32,7 @@ const ZOOKEEPER_ROOT: &str = "/flashlock";
 impl Servers {
     /// Creates the clients. They connect on first use, so an unavailable server affects only the
     /// strategies that need it.
-    pub async fn new(config: &Config) -> Result<Self, Box<dyn Error>> {
-        let servers = Self::with_options(&config.clone().into()).await?;
-        servers.instruments.publish();
-        Ok(servers)
-    }
-
-    /// Does the same as [`Self::new`], with all options. Of the test hooks, it enables only the
-    /// journal, because the others can oversell.
-    pub async fn with_options(options: &Options) -> Result<Self, Box<dyn Error>> {
-        let instruments = Instruments {
-            journal: options.instruments()?.journal,
-            ..Instruments::default()
-        };
-        Self::with_instruments(options, instruments).await
-    }
-
-    /// Does the same as [`Self::with_options`], with the given test hooks.
-    pub(crate) async fn with_instruments(
-        options: &Options,
-        instruments: Instruments,
-    ) -> Result<Self, Box<dyn Error>> {
-        let config = &options.config;
+    pub async fn new(config: &Config, instruments: Instruments) -> Result<Self, Box<dyn Error>> {
         let mut servers = Self {
             sink: None,
             stream_master: None,
@@ -61,7 +40,7 @@ impl Servers {
             monitor: Monitor::default(),
             instruments,
             database: Connector::new(&config.database_url)?
-                .with_url_file(options.database_url_file.0.clone())
+                .with_url_file(config.database_url_file.0.clone())
                 .accepting_data_loss(config.accept_data_loss),
             redis: None,
             replica_sets: None,
@@ -72,11 +51,11 @@ impl Servers {
             all_redis: AllRedis::default(),
         };
 
-        servers.add_redis(options).await?;
+        servers.add_redis(config).await?;
         servers.add_redlock(&config.redlock_urls)?;
         servers.add_database(&config.database_url, config.database_connections_max)?;
         if let Some(hosts) = &config.zookeeper_url {
-            servers.add_zookeeper(hosts, options.zookeeper_auth.as_deref());
+            servers.add_zookeeper(hosts, config.zookeeper_auth.as_deref());
         }
         if !config.etcd_urls.is_empty() {
             servers.add_etcd(tls::EtcdCluster::parse(&config.etcd_urls)?);
@@ -84,11 +63,11 @@ impl Servers {
         if let (Some(url), Some(secret)) = (&config.webhook_url, &config.webhook_secret) {
             servers.sink = Some(Arc::new(Webhook::new(url, secret.trim())?));
         }
-        if let Some(url) = &options.amqp_url {
-            servers.add_amqp(tls::AmqpBroker::parse(url)?, &options.amqp_exchange);
+        if let Some(url) = &config.amqp_url {
+            servers.add_amqp(tls::AmqpBroker::parse(url)?, &config.amqp_exchange);
         }
-        if let Some(brokers) = &options.kafka_brokers {
-            servers.add_kafka(tls::KafkaCluster::parse(brokers)?, &options.kafka_topic);
+        if let Some(brokers) = &config.kafka_brokers {
+            servers.add_kafka(tls::KafkaCluster::parse(brokers)?, &config.kafka_topic);
         }
 
         servers.journal_locks();
@@ -149,12 +128,9 @@ impl Servers {
         self.sink = Some(sink);
     }
 
-    async fn add_redis(&mut self, options: &Options) -> Result<(), Box<dyn Error>> {
-        let urls = &options.config.redis_url;
-        let stream_max = options
-            .config
-            .event_stream
-            .then_some(options.event_stream_max);
+    async fn add_redis(&mut self, config: &Config) -> Result<(), Box<dyn Error>> {
+        let urls = &config.redis_url;
+        let stream_max = config.event_stream.then_some(config.event_stream_max);
         let nodes = tls::redis_servers(urls).map_err(|error| format!("--redis-url: {error}"))?;
         let usage = match nodes.as_slice() {
             [] => return Ok(()),
@@ -186,7 +162,7 @@ impl Servers {
         };
         let redis = Redis::new(server, REDIS_TIMEOUT);
 
-        let replicas = options.queue.queue_replicas;
+        let replicas = config.queue.queue_replicas;
         let sets = ReplicaSets::new(&redis, replicas.or(self.accepts_data_loss.then_some(0)));
         if let Some(entries_max) = stream_max {
             // A key without braces is its own hash tag.
@@ -229,12 +205,12 @@ impl Servers {
     }
 }
 
-impl Options {
+impl Config {
     /// Returns the test hooks that the options enable, except for the lock adapter. Opens the lock
     /// journal.
     pub fn instruments(&self) -> Result<Instruments, String> {
-        let seeded_bug = self.config.plant;
-        let journal = self.config.lock_journal.as_ref().map(|path| {
+        let seeded_bug = self.plant;
+        let journal = self.lock_journal.as_ref().map(|path| {
             LockJournal::open(path)
                 .map(|journal| journal.with_bug(seeded_bug))
                 .map_err(|error| format!("{}: {error}", path.display()))

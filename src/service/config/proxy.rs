@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// Longer than the 60 seconds for which common load balancers keep an idle connection.
-pub(crate) const DEFAULT_KEEP_ALIVE_S: u64 = 75;
+pub const DEFAULT_KEEP_ALIVE_S: u64 = 75;
 const BASE_PATH_BYTES_MAX: usize = 200;
 /// The first segments of the service's own paths, which a prefix could not be told from.
 const OWN_SEGMENTS: [&str; 7] = [
@@ -39,16 +39,6 @@ pub struct ProxyOptions {
     /// The prefix under which clients reach the service, such as /sale. The proxy may strip it.
     #[arg(help_heading = "Behind a proxy", long, env = "FLASHLOCK_BASE_PATH", value_name = "PATH", value_parser = BasePath::parse)]
     pub base_path: Option<BasePath>,
-}
-
-impl Default for ProxyOptions {
-    fn default() -> Self {
-        Self {
-            keep_alive_s: DEFAULT_KEEP_ALIVE_S,
-            shutdown_delay_s: 0,
-            base_path: None,
-        }
-    }
 }
 
 /// A path without a trailing slash, so the root is empty. Requests carry it as an extension.

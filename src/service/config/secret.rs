@@ -8,8 +8,8 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
 const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate"];
 
 /// The file that `--database-url-file` names. [`parse`] adds that option, so this adds none.
-#[derive(Debug, Clone, Default)]
-pub struct DatabaseUrlFile(pub Option<PathBuf>);
+#[derive(Debug, Clone)]
+pub(crate) struct DatabaseUrlFile(pub Option<PathBuf>);
 
 impl FromArgMatches for DatabaseUrlFile {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {

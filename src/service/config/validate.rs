@@ -5,28 +5,31 @@ use std::net::IpAddr;
 
 use reqwest::Url;
 
-use super::{Config, Options};
+use super::Config;
 use crate::tls;
 
-impl Options {
-    /// Does the same as [`Config::check`], for all options.
+impl Config {
+    /// Validates the options without contacting any server. The error says how to correct them.
     pub fn check(&self) -> Result<(), String> {
-        self.config.check()?;
-        self.check_unsafe_variants()?;
-        self.check_zookeeper_auth()?;
-        self.check_one_receiver()?;
-        self.check_amqp()?;
-        self.check_kafka()
+        self.check_exposure()?;
+        self.check_common()
     }
 
     /// Validates the options of a worker, which can run without a token on any address.
     pub(crate) fn check_worker(&self) -> Result<(), String> {
-        if self.config.without_jobs {
+        if self.without_jobs {
             return Err("--without-jobs would leave a worker with nothing to do".to_string());
         }
-        self.config.check_worker_exposure()?;
-        self.config.check_tokens()?;
-        self.config.check_servers()?;
+        self.check_worker_exposure()?;
+        self.check_common()
+    }
+
+    fn check_common(&self) -> Result<(), String> {
+        self.check_tokens()?;
+        self.check_lock_servers()?;
+        self.check_events()?;
+        tls::check_database_url(&self.database_url)
+            .map_err(|error| format!("--database-url: {error}"))?;
         self.check_unsafe_variants()?;
         self.check_zookeeper_auth()?;
         self.check_one_receiver()?;
@@ -36,7 +39,7 @@ impl Options {
 
     /// The argument parser cannot check this: it counts `FLASHLOCK_ALLOW_CONTROL=false` as present.
     fn check_unsafe_variants(&self) -> Result<(), &'static str> {
-        if (self.flaw.is_some() || self.config.plant.is_some()) && !self.config.allow_control {
+        if (self.flaw.is_some() || self.plant.is_some()) && !self.allow_control {
             return Err("--flaw and --plant can oversell, and need the option --allow-control");
         }
         Ok(())
@@ -46,7 +49,7 @@ impl Options {
         let Some(digest) = &self.zookeeper_auth else {
             return Ok(());
         };
-        if self.config.zookeeper_url.is_none() {
+        if self.zookeeper_url.is_none() {
             return Err("--zookeeper-auth needs --zookeeper-url");
         }
         match digest.split_once(':') {
@@ -59,8 +62,8 @@ impl Options {
         let receivers = [
             self.amqp_url.is_some(),
             self.kafka_brokers.is_some(),
-            self.config.webhook_url.is_some(),
-            self.config.event_stream,
+            self.webhook_url.is_some(),
+            self.event_stream,
         ];
         if receivers.into_iter().filter(|is_set| *is_set).count() > 1 {
             return Err(
@@ -92,22 +95,6 @@ impl Options {
         }
         tls::AmqpBroker::parse(url).map_err(|error| format!("--amqp-url: {error}"))?;
         Ok(())
-    }
-}
-
-impl Config {
-    /// Validates the options without contacting any server. The error says how to correct them.
-    pub fn check(&self) -> Result<(), String> {
-        self.check_exposure()?;
-        self.check_tokens()?;
-        self.check_servers()
-    }
-
-    fn check_servers(&self) -> Result<(), String> {
-        self.check_lock_servers()?;
-        self.check_events()?;
-        tls::check_database_url(&self.database_url)
-            .map_err(|error| format!("--database-url: {error}"))
     }
 
     fn is_loopback(&self) -> bool {

@@ -24,7 +24,7 @@ pub(super) fn version(sku: &Sku) -> String {
 }
 
 /// Returns the field of the added units that a count includes. Like a version, it ends with `#`, so
-/// that earlier releases ignore it.
+/// that no process takes it for a count.
 pub(super) fn added(sku: &Sku) -> String {
     format!("{}{ESCAPE}added{VERSION}", count(sku))
 }

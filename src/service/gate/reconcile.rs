@@ -35,7 +35,7 @@ use super::{Gate, ORPHAN_AGE_MS, Queue, Totals, is_out_of_memory};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
-use crate::store::{GateSource, GateView, READER_VERSION, Store};
+use crate::store::{GateView, READER_VERSION, Store};
 
 /// The lease on reconciling a shard is slightly shorter than the job's interval.
 const LEASE_MS: u64 = 900;
@@ -167,7 +167,7 @@ async fn reconcile_all(
         .flat_map(Reading::purchases)
         .collect();
     let activities: Vec<Uuid> = gates.iter().map(|gate| gate.activity).collect();
-    let views = &store.gate_sources(&activities, &reserved).await?;
+    let views = &store.gate_views(&activities, &reserved).await?;
 
     let results = gates
         .iter()
@@ -187,7 +187,7 @@ impl Gate {
     ///
     /// The lease is named after this gate, so that deployments with separate databases can share a
     /// Redis. The processes of one deployment must therefore pick the same gate of the shard.
-    pub async fn claim_healing(&self) -> Result<bool, Refusal> {
+    pub async fn claim_reconciliation(&self) -> Result<bool, Refusal> {
         let key = self.key("healer");
         let mut claim = cmd("SET");
         claim.arg((key, READER_VERSION, "NX", "GET", "PX", LEASE_MS));
@@ -209,10 +209,7 @@ impl Gate {
     pub async fn reconcile(
         &self,
         reading: &Reading,
-        GateSource {
-            view: database,
-            added,
-        }: &GateSource,
+        database: &GateView,
     ) -> Result<Reconciled, Refusal> {
         let redis = &reading.snapshot;
         let counts = self.expected_counts(reading, database).await?;
@@ -233,7 +230,7 @@ impl Gate {
             .collect();
 
         let counts_match = counts.iter().all(|(sku, units)| {
-            redis.count(sku) == Some(*units) && redis.added(sku) == Some(added[sku])
+            redis.count(sku) == Some(*units) && redis.added(sku) == Some(database.added[sku])
         });
         if counts_match || !database.sells {
             ended.retain(|order| redis.holds.iter().any(|hold| hold.order.id == order.id));
@@ -256,7 +253,7 @@ impl Gate {
                 expected_count: redis.count(&sku),
                 expected_version: redis.version(&sku),
                 new_count: reading.correction(&sku, units),
-                added: added[&sku],
+                added: database.added[&sku],
                 sku,
             })
             .collect();

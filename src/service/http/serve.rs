@@ -10,7 +10,6 @@ mod socket;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use futures::FutureExt;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
@@ -18,32 +17,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::limit::ConnectionLimit;
-pub(crate) use self::request::Handlers;
-use crate::config::DEFAULT_KEEP_ALIVE_S;
+pub use self::request::Handlers;
 
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Serves `router` until `stop` is cancelled, then closes the listener and waits for the requests
-/// in flight.
+/// Serves requests until `stop` is cancelled, then closes the listener and waits for those in flight.
 ///
-/// While `limit` is reached, new connections wait in the listener's backlog.
+/// While `limit` is reached, new connections wait in the listener's backlog. A connection is closed
+/// once it has been idle for `keep_alive`.
 pub async fn serve(
-    listener: TcpListener,
-    router: Router,
-    limit: ConnectionLimit,
-    stop: CancellationToken,
-) {
-    let keep_alive = Duration::from_secs(DEFAULT_KEEP_ALIVE_S);
-    let handlers = Handlers {
-        router,
-        shortcut: None,
-        app: None,
-    };
-    serve_with(listener, handlers, limit, keep_alive, stop).await;
-}
-
-/// Does the same as [`serve`], and closes connections that have been idle for `keep_alive`.
-pub(crate) async fn serve_with(
     listener: TcpListener,
     handlers: Handlers,
     limit: ConnectionLimit,

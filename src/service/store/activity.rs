@@ -132,17 +132,9 @@ impl Store {
         Ok(activities)
     }
 
-    /// Lists activities in descending order of id, which for generated ids is newest first.
+    /// Lists the activities, or those in one phase, in descending order of id. For generated ids,
+    /// that is newest first.
     pub async fn activities(
-        &self,
-        after: Option<Uuid>,
-        limit: i64,
-    ) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
-        self.activities_in(None, after, limit).await
-    }
-
-    /// Like [`Self::activities`], optionally for only one phase.
-    pub(crate) async fn activities_in(
         &self,
         phase: Option<Phase>,
         after: Option<Uuid>,
@@ -175,13 +167,6 @@ impl Store {
         let is_updated = tx
             .update_activity(id, update.bind(state.to_string()).bind(id.to_string()))
             .await?;
-        tx.commit().await.map(|()| is_updated)
-    }
-
-    /// Moves the closing time. Returns `false` if the activity has already ended.
-    pub async fn set_closes_at(&self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
-        let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
-        let is_updated = tx.set_closes_at(id, closes_at).await?;
         tx.commit().await.map(|()| is_updated)
     }
 
@@ -235,19 +220,6 @@ impl Store {
 }
 
 impl Tx {
-    async fn set_closes_at(&mut self, id: Uuid, closes_at: Timestamp) -> Result<bool, Refusal> {
-        let update = "UPDATE activity SET closes_at = ? WHERE id = ? AND state <> 'CLOSED' AND \
-            closes_at > {now} AND settled_at IS NULL";
-        self.update_activity(
-            id,
-            self.dialect
-                .sql(update)
-                .bind(closes_at.as_millisecond())
-                .bind(id.to_string()),
-        )
-        .await
-    }
-
     /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are
     /// already under way.
     pub(super) async fn update_activity(

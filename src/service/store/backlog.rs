@@ -31,8 +31,8 @@ pub(crate) struct QueuedActivity {
 }
 
 impl Store {
-    /// Keeps processes that do not know the queue away from an activity that an older release
-    /// created. This must precede the first queued purchase.
+    /// Keeps processes that do not know the queue away from an activity whose stored reader
+    /// version admits them. This must precede the first queued purchase.
     pub(crate) async fn require_queue_readers(&self, id: Uuid) -> Result<(), Refusal> {
         let on_outdated = |head: &str| {
             let condition = format!("id = ? AND min_reader_version < {QUEUE_READER_VERSION}");

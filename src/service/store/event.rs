@@ -42,8 +42,8 @@ struct StoredOrder {
 /// Derives the ids of one order's events.
 ///
 /// An activity's id may be used again after retention, and the same user and key then give the same
-/// order id. The order's creation time keeps the events of the two sales apart. Releases up to
-/// 850ab16 left it out, and their events may still be in the outbox.
+/// order id. The order's creation time keeps the events of the two sales apart. The id of a
+/// stored event can also be derived without that time.
 pub(super) struct EventIds {
     order: OrderId,
     created_at: Option<Timestamp>,

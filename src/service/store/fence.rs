@@ -84,12 +84,6 @@ fn is_newest(token: &str, nonce: &str) -> String {
 }
 
 impl Store {
-    /// Stores a fencing token, which stops earlier lock holders from writing, and then reads the
-    /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale.
-    pub async fn claim(&self, activity: Uuid, token: Option<i64>) -> Result<Stock, Refusal> {
-        self.claim_durably(FencedRows::all(activity), token).await
-    }
-
     async fn claim_durably(
         &self,
         rows: FencedRows<'_>,
@@ -161,14 +155,16 @@ impl Store {
         }
     }
 
-    /// Does what [`Self::claim`] does, but on PostgreSQL with one statement that waits for no fsync.
+    /// Stores a fencing token, which stops earlier lock holders from writing, and then reads the
+    /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale.
     ///
+    /// On PostgreSQL, this is one statement that waits for no fsync.
     /// A crash or failover can lose such a claim, and the same token can then be issued again. The
     /// claim therefore also stores a random nonce, which the write checks. The log is sequential,
     /// so a committed write has made its claim durable. A lost claim thus never had a write and can
     /// never get one: to every other holder, including one that checks only its own durable token,
     /// it is as if it had not happened.
-    pub(crate) async fn claim_with_nonce(
+    pub(crate) async fn claim(
         &self,
         rows: FencedRows<'_>,
         token: Option<i64>,
@@ -216,11 +212,6 @@ impl Store {
 
     /// Starts a new generation of tokens after a lock server has lost its counter. It has no effect
     /// unless the current generation is `from`.
-    pub async fn raise_fence_generation(&self, activity: Uuid, from: i64) -> Result<(), Refusal> {
-        self.raise_generation(FencedRows::all(activity), from).await
-    }
-
-    /// Does what [`Self::raise_fence_generation`] does, for the rows of one lock.
     pub(crate) async fn raise_generation(
         &self,
         rows: FencedRows<'_>,

@@ -34,38 +34,19 @@ pub struct GateView {
     /// Whether the activity is open or scheduled.
     pub sells: bool,
     pub available: BTreeMap<Sku, i64>,
+    /// The units that operators have ever added to each SKU.
+    pub added: BTreeMap<Sku, i64>,
     /// The orders of the requested reservations, and recently closed orders.
     pub orders: Vec<Order>,
 }
 
-/// What a gate is reconciled from. The released [`GateView`] cannot gain a field.
-#[derive(Debug)]
-pub struct GateSource {
-    pub view: GateView,
-    /// The units that operators have ever added to each SKU of the view.
-    pub added: BTreeMap<Sku, i64>,
-}
-
 impl Store {
     /// Returns a view of each activity. `holds` are the purchase ids that are reserved in Redis.
-    pub async fn gate_views(
+    pub(crate) async fn gate_views(
         &self,
         activities: &[Uuid],
         holds: &[Uuid],
     ) -> Result<BTreeMap<Uuid, GateView>, Refusal> {
-        let sources = self.gate_sources(activities, holds).await?;
-        Ok(sources
-            .into_iter()
-            .map(|(id, source)| (id, source.view))
-            .collect())
-    }
-
-    /// Does the same as [`Self::gate_views`], and also sums the added units.
-    pub(crate) async fn gate_sources(
-        &self,
-        activities: &[Uuid],
-        holds: &[Uuid],
-    ) -> Result<BTreeMap<Uuid, GateSource>, Refusal> {
         let ids = self.dialect.json_table("item text");
         // The additions have rows of their own, because a subquery would read them once for each SKU.
         let select = self.dialect.sql(&format!(
@@ -103,7 +84,7 @@ impl Store {
             .map(|row| ((row.activity, &row.sku), row.added))
             .collect();
 
-        let mut sources = BTreeMap::new();
+        let mut views = BTreeMap::new();
         for StockRow {
             activity,
             now,
@@ -113,29 +94,26 @@ impl Store {
             ..
         } in stock
         {
-            let view = GateView {
+            let view = views.entry(activity).or_insert(GateView {
                 now,
                 sells,
                 available: BTreeMap::new(),
-                orders: Vec::new(),
-            };
-            let source = sources.entry(activity).or_insert(GateSource {
-                view,
                 added: BTreeMap::new(),
+                orders: Vec::new(),
             });
             let added = additions.get(&(activity, &sku)).copied();
-            source.added.insert(sku.clone(), added.unwrap_or(0));
-            source.view.available.insert(sku, available);
+            view.added.insert(sku.clone(), added.unwrap_or(0));
+            view.available.insert(sku, available);
         }
         for order in self.decode_readable(&ORDER, &orders) {
-            if let Some(GateSource { view, .. }) = sources.get_mut(&order.id.activity) {
+            if let Some(view) = views.get_mut(&order.id.activity) {
                 view.orders.push(Order {
                     created_at: view.now,
                     ..order
                 });
             }
         }
-        Ok(sources)
+        Ok(views)
     }
 }
 

@@ -144,13 +144,9 @@ impl Store {
         Ok(first_by_key(orders, limit, |order| order.id.purchase))
     }
 
-    /// Leases overdue orders. Any that are not closed become due again behind the others.
-    pub async fn claim_due_orders(&self, limit: i64) -> Result<Vec<Order>, Refusal> {
-        self.claim_due_orders_except(&[], limit).await
-    }
-
-    /// Leases overdue orders that belong to none of the `skipped` activities.
-    pub(crate) async fn claim_due_orders_except(
+    /// Leases overdue orders that belong to none of the `skipped` activities. Any that are not
+    /// closed become due again behind the others.
+    pub(crate) async fn claim_due_orders(
         &self,
         skipped: &[Uuid],
         limit: i64,

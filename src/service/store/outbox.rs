@@ -79,22 +79,9 @@ pub struct DeadLetter {
 }
 
 impl Store {
-    /// Leases up to `limit` due events, the longest overdue first, leaving out those that wait for
-    /// an earlier event.
-    pub async fn claim_events(&self, limit: i64) -> Result<Vec<Event>, Refusal> {
-        let claim = self
-            .claim_sendable_events(limit, ClaimOrder::OldestFirst, EVENT_LEASE)
-            .await?;
-        Ok(claim
-            .events
-            .into_iter()
-            .map(|claimed| claimed.event)
-            .collect())
-    }
-
     /// Leases due events, and postpones each one whose order still has an earlier event in the
     /// outbox.
-    pub(crate) async fn claim_sendable_events(
+    pub(crate) async fn claim_events(
         &self,
         limit: i64,
         order: ClaimOrder,

@@ -4,7 +4,6 @@
 //! statements. It therefore waits for the pool only once, and grows meanwhile. Other work, such as a payment or the
 //! holder of a distributed lock, needs no turn, and goes ahead of the batches that wait for one.
 
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,10 +35,6 @@ pub(crate) struct Places {
     /// The turn of the batch that this handle belongs to. A batch uses one connection at a time.
     turn: Option<Arc<Mutex<Turn>>>,
 }
-
-// The released `Store` has these traits. A turn is valid with or without its permits, so a panic cannot break it.
-impl UnwindSafe for Places {}
-impl RefUnwindSafe for Places {}
 
 #[derive(Debug, Default)]
 pub(crate) struct Turn {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::locked::journal::{JOURNAL, Journaled, LockJournal};
-use super::locked::seeded_bug::{PLANTED, SeededBug, WithBug};
+use super::locked::journal::{Journaled, LockJournal};
+use super::locked::seeded_bug::{SeededBug, WithBug};
 use super::locked::{Lock, Locked};
 use super::{Strategy, Substitute};
 
@@ -38,52 +38,12 @@ pub enum Flaw {
 
 impl Instruments {
     /// Builds the critical section under `lock`, with the journal and the seeded bug, if any.
-    ///
-    /// A program that embeds the service can still enable both through the released statics.
     pub(super) fn under_lock(&self, lock: impl Lock + 'static) -> Arc<dyn Strategy> {
-        let journal = self.journal.as_ref().or(JOURNAL.get()).cloned();
+        let journal = self.journal.clone();
         let lock = Journaled { lock, journal };
-        match self.seeded_bug.or(PLANTED.get().copied()) {
+        match self.seeded_bug {
             Some(bug) => Arc::new(WithBug { lock, bug }),
             None => Arc::new(Locked(lock)),
         }
-    }
-
-    /// Sets the released statics, which a program that embeds the service may read.
-    pub fn publish(&self) {
-        if let Some(journal) = &self.journal {
-            JOURNAL.get_or_init(|| journal.clone());
-        }
-        if let Some(bug) = self.seeded_bug {
-            PLANTED.get_or_init(|| bug);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::strategy::no_lock::NoLock;
-
-    #[test]
-    fn the_released_statics_apply_to_a_service_without_hooks_of_its_own() {
-        let describe = |seeded_bug| {
-            let instruments = Instruments {
-                seeded_bug,
-                ..Instruments::default()
-            };
-            format!("{:?}", instruments.under_lock(NoLock::default()))
-        };
-        assert!(describe(Some(SeededBug::ReadBeforeLock)).contains("ReadBeforeLock"));
-        assert!(!describe(None).contains("WithBug"));
-
-        let file = tempfile::NamedTempFile::new().unwrap();
-        JOURNAL
-            .set(LockJournal::open(file.path()).unwrap())
-            .unwrap();
-        PLANTED.set(SeededBug::ConstantToken).unwrap();
-        let strategy = describe(None);
-        assert!(strategy.contains("ConstantToken") && strategy.contains("LockJournal"));
-        assert!(describe(Some(SeededBug::ReadBeforeLock)).contains("ReadBeforeLock"));
     }
 }

@@ -9,11 +9,6 @@ mod per_sku;
 pub mod record;
 pub mod seeded_bug;
 
-/// The earlier name of [`seeded_bug`].
-pub mod plant {
-    pub use super::seeded_bug::{PLANTED, SeededBug as Plant};
-}
-
 use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -186,7 +181,7 @@ async fn fence_and_read(
     lock: &dyn Held,
 ) -> Result<StockRead, Refusal> {
     let token = lock.token();
-    match store.claim_with_nonce(rows, token).await {
+    match store.claim(rows, token).await {
         // A valid lease with a stale token means that the lock server has lost its counter.
         Err(Refusal::Conflict) if lock.is_held() => {
             let fence = store.fence(rows).await?;
@@ -194,7 +189,7 @@ async fn fence_and_read(
             counter!("flashlock_fence_generations_total").increment(1);
             let activity = rows.activity;
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
-            store.claim_with_nonce(rows, token).await
+            store.claim(rows, token).await
         }
         result => result,
     }

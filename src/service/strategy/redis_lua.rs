@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use redis::{ErrorKind, RedisResult, ServerErrorKind, cmd};
 
 use crate::domain::order::NewOrder;
-use crate::gate::{Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, field, record};
+use crate::gate::{Admission, Admit, Gate, HOLDS_MAX, Queue, field, record};
 
 /// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]
@@ -23,10 +23,7 @@ impl Admit for Lua {
         let keys = [&gate.left, &gate.holds, &gate.buyers];
         run_script(gate, &keys, HOLDS_MAX, orders).await
     }
-}
 
-#[async_trait]
-impl Enqueue for Lua {
     async fn enqueue(
         &self,
         queue: &Queue,

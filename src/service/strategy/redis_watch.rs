@@ -12,7 +12,7 @@ use redis::{Cmd, Pipeline, RedisResult, pipe};
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::order::NewOrder;
 use crate::gate::{
-    Admission, Admit, Enqueue, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
+    Admission, Admit, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
 };
 
 /// After this many conflicts, the buyers are asked to retry. Contention is no reason to bypass Redis.
@@ -67,10 +67,7 @@ impl Admit for Watch {
         };
         admit(&target, orders).await
     }
-}
 
-#[async_trait]
-impl Enqueue for Watch {
     async fn enqueue(
         &self,
         queue: &Queue,

@@ -35,7 +35,7 @@ struct Shard {
 impl App {
     /// Reconciles Redis with the database for the current activities. Always returns `false`: no
     /// work remains.
-    pub async fn heal_gates(&self) -> Result<bool, Refusal> {
+    pub async fn reconcile_gates(&self) -> Result<bool, Refusal> {
         let mut shards: BTreeMap<u8, Shard> = BTreeMap::new();
         let mut ids = HashSet::new();
         for activity in self.store.watched_with_gate().await? {
@@ -69,7 +69,7 @@ impl App {
             .iter()
             .any(|gate| lock(&self.gate_alarms).contains_key(&gate.activity));
         let first = gates.iter().min_by_key(|gate| gate.activity);
-        let results = match first.unwrap_or(&gates[0]).claim_healing().await {
+        let results = match first.unwrap_or(&gates[0]).claim_reconciliation().await {
             Ok(false) if !has_alarm => return,
             Ok(_) => gate::reconcile_shard(&self.store, &gates).await,
             Err(refusal) => Err(refusal),
@@ -150,8 +150,8 @@ async fn book_orphans(sale: Arc<OpenSale>, gate: Gate, orphans: Vec<NewOrder>) {
         return;
     }
 
-    // A release without the queue has accepted these orders. The next run deletes their
-    // reservations, or tries again.
+    // A process of reader version 1, which has no queue, has accepted these orders. The next run
+    // deletes their reservations, or tries again.
     for batch in Vec::from_iter(orphans).chunks(BATCH_SIZE) {
         if let Err(Refusal::Internal | Refusal::InvalidRequest { .. }) =
             sale.book_accepted(&gate, batch).await

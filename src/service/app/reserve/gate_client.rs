@@ -14,7 +14,7 @@ use crate::app::timer::Timer;
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::gate::{self, Admission, Enqueue, Gate};
+use crate::gate::{self, Admission, Admit, Gate};
 use crate::redis_health::REDIS_TIMEOUT;
 use crate::store::Store;
 
@@ -48,7 +48,7 @@ struct Breaker {
 }
 
 struct Admitter {
-    method: &'static dyn Enqueue,
+    method: &'static dyn Admit,
     gate: Gate,
     backlog: Option<Arc<Backlog>>,
     store: Store,
@@ -59,7 +59,7 @@ impl GateClient {
     pub fn new(
         gate: Gate,
         backlog: Option<Arc<Backlog>>,
-        method: &'static dyn Enqueue,
+        method: &'static dyn Admit,
         store: Store,
     ) -> Self {
         let breaker = Arc::new(Breaker {

@@ -26,8 +26,8 @@ pub(crate) struct ChangeRequest {
 }
 
 impl ChangeRequest {
-    /// Returns the text whose hash is stored with the idempotency key. It must stay the same for
-    /// every request that an earlier release accepted.
+    /// Returns the text whose hash is stored with the idempotency key. A replay is compared with
+    /// that hash, so the text of a request must never change.
     fn canonical_form(&self) -> String {
         let closes_at = self.times.closes_at.map(Timestamp::as_millisecond);
         let mut parts = vec![json!(self.units), json!(closes_at)];
@@ -64,7 +64,7 @@ impl App {
                 check_unpromised(&*self.sale(id).await?, units, &stock).await?;
                 self.store.start_change(change).await?;
             }
-            // Release 222d87d recorded only the added stock under a key.
+            // A stored key can have added stock without a record of its change.
             ChangeProgress::New => return self.add_stock(id, units, key).await,
         }
 

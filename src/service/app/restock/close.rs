@@ -87,8 +87,8 @@ impl App {
     }
 
     /// Completes the cancellation of orders that were booked although they have a tombstone. That
-    /// takes a booking that was already in progress when the obstacle was removed, or a process of a
-    /// release without tombstones.
+    /// takes a booking that was already in progress when the obstacle was removed, or an older
+    /// process that does not read tombstones.
     pub(in crate::app) async fn close_orders_with_tombstones(&self) -> Result<(), Refusal> {
         for order in self.store.orders_with_tombstones().await? {
             let id = order.id;
@@ -105,10 +105,7 @@ impl App {
     /// Closes one batch of overdue orders, and returns whether more may be due.
     pub async fn close_due(&self) -> Result<bool, Refusal> {
         let skipped = self.activities_in_backoff();
-        let claimed = self
-            .store
-            .claim_due_orders_except(&skipped, BATCH_SIZE)
-            .await?;
+        let claimed = self.store.claim_due_orders(&skipped, BATCH_SIZE).await?;
         // A full batch can come back short, because unreadable rows are left out.
         let has_more = claimed.len() as i64 > BATCH_SIZE / 2;
         let mut due: BTreeMap<Uuid, Vec<Order>> = BTreeMap::new();

@@ -39,10 +39,20 @@ const DRAIN_BYTES_MAX: usize = 1 << 20;
 
 /// What responds to the requests of a server.
 pub struct Handlers {
-    pub router: Router,
-    pub shortcut: Option<Shortcut>,
+    pub(crate) router: Router,
+    pub(crate) shortcut: Option<Shortcut>,
     /// While this is draining, each response closes its connection.
-    pub app: Option<Arc<App>>,
+    pub(crate) app: Option<Arc<App>>,
+}
+
+impl From<Router> for Handlers {
+    fn from(router: Router) -> Self {
+        Self {
+            router,
+            shortcut: None,
+            app: None,
+        }
+    }
 }
 
 impl Handlers {

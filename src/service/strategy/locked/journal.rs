@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,13 +18,6 @@ use super::seeded_bug::{self, SeededBug};
 use super::{Held, Lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-
-/// The journal of every service in this process that has none of its own. [`serve::run`] and
-/// [`Servers::new`] set it from their configuration.
-///
-/// [`serve::run`]: crate::serve::run
-/// [`Servers::new`]: crate::strategy::Servers::new
-pub static JOURNAL: OnceLock<LockJournal> = OnceLock::new();
 
 /// Even with a shorter wait, a lock makes one request, which may take this long.
 const WAIT_MIN: Duration = Duration::from_secs(1);

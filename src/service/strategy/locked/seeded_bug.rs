@@ -1,7 +1,5 @@
 //! Seeded bugs: common locking mistakes, injected to show that the harness detects them.
 
-use std::sync::OnceLock;
-
 use async_trait::async_trait;
 
 use super::{Held, Lock, read, write};
@@ -10,12 +8,6 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::store::Store;
 use crate::strategy::{Applied, Strategy};
-
-/// The bug of every service in this process that has none of its own. [`serve::run`] sets it from
-/// its configuration.
-///
-/// [`serve::run`]: crate::serve::run
-pub static PLANTED: OnceLock<SeededBug> = OnceLock::new();
 
 /// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -72,7 +64,7 @@ impl<L: Lock> Strategy for WithBug<L> {
 
 /// Returns the token that a holder with `bug` uses in place of the one that was issued.
 pub(super) fn token(bug: Option<SeededBug>, issued: Option<i64>) -> Option<i64> {
-    if bug.or(PLANTED.get().copied()) == Some(SeededBug::ConstantToken) {
+    if bug == Some(SeededBug::ConstantToken) {
         Some(1)
     } else {
         issued

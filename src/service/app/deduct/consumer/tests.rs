@@ -14,7 +14,7 @@ use super::*;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::order::{Line, OrderId, OrderState};
 use crate::gate::{self, Admission, Queue, Reading, Redis, Server};
-use crate::store::{GateSource, Store};
+use crate::store::{GateView, Store};
 use crate::strategy::Servers;
 
 const STOCK: i64 = 40;
@@ -33,7 +33,7 @@ enum ReconcilerState {
     #[default]
     Idle,
     ReadRedis(Reading),
-    ReadDatabase(Reading, GateSource),
+    ReadDatabase(Reading, GateView),
 }
 
 struct Simulation {
@@ -197,7 +197,7 @@ impl Simulation {
                 let views = self
                     .sale
                     .store
-                    .gate_sources(&[gate.activity], &purchases)
+                    .gate_views(&[gate.activity], &purchases)
                     .await;
                 ReconcilerState::ReadDatabase(reading, views.unwrap().pop_first().unwrap().1)
             }
