@@ -15,7 +15,7 @@ pub async fn serve() -> Outcome<()> {
         Serve(flashlock_service::config::Config),
     }
     let Command::Serve(config) = flashlock_service::config::parse();
-    let refusal = async |_body: axum::body::Bytes| Refusal::Busy;
+    let refusal = async |_body: axum::body::Bytes| Refusal::BUSY;
     let role = flashlock_service::serve::Role::Api(Router::new().route("/no-op", post(refusal)));
     let instruments = config.instruments()?;
     flashlock_service::serve::run(config, role, instruments).await

@@ -58,11 +58,11 @@ impl Runner {
     pub(super) fn start(&self, job: Job) -> Result<(), Refusal> {
         let mut runs = self.runs();
         if runs.values().any(|run| matches!(run.state, State::Running)) {
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         self.jobs
             .try_send(job.clone())
-            .map_err(|_stopping| Refusal::Busy)?;
+            .map_err(|_stopping| Refusal::BUSY)?;
         runs.insert(
             JobKind::from(&job),
             Run {

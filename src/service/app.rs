@@ -30,7 +30,6 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
-use crate::domain::busy::Explained;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
 use crate::gate;
@@ -216,17 +215,6 @@ impl App {
         user: Option<&UserId>,
         payment: &Payment,
     ) -> Result<(PaymentOutcome, Order), Refusal> {
-        let paid = self.pay_explained(id, user, payment).await;
-        paid.map_err(|error| error.refusal)
-    }
-
-    /// Does the same as [`Self::pay`], and says why an accepted order is not booked yet.
-    pub(crate) async fn pay_explained(
-        &self,
-        id: OrderId,
-        user: Option<&UserId>,
-        payment: &Payment,
-    ) -> Result<(PaymentOutcome, Order), Explained> {
         let order = self.order(id, user).await?;
         if order.status == OrderState::Accepted {
             return Err(self.why_unbooked(id).await.into());
@@ -236,10 +224,12 @@ impl App {
             && let Ok(sale) = self.sale(id.activity).await
             && let Some(deductions) = &sale.deductions
         {
-            let paid = self.payments.pay_and_deduct(deductions, order, payment);
-            return Ok(paid.await?);
+            return self
+                .payments
+                .pay_and_deduct(deductions, order, payment)
+                .await;
         }
-        Ok(self.payments.pay(id, payment).await?)
+        self.payments.pay(id, payment).await
     }
 
     /// Returns whether the database has responded recently.

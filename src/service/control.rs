@@ -66,6 +66,6 @@ async fn reserve_under_new_id(
     );
     match Lua.admit(&gate, &[Arc::new(reservation)]).await?.as_deref() {
         Some([Admission::Admitted]) => Ok(()),
-        _ => Err(Refusal::Busy),
+        _ => Err(Refusal::BUSY),
     }
 }

@@ -89,7 +89,7 @@ impl Hold {
             UNAVAILABLE
         })?;
         if !reply.acquired {
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
 
         let capabilities = adapter.library.capabilities;

@@ -123,7 +123,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
             Ok(result) => result,
             Err(_elapsed) => {
                 taken.close();
-                taken.try_recv().map_err(|_withdrawn| Refusal::Busy)?;
+                taken.try_recv().map_err(|_withdrawn| Refusal::BUSY)?;
                 result.await
             }
         };
@@ -145,7 +145,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
         };
         self.queue
             .try_send(request)
-            .map_err(|_full| Refusal::Busy)?;
+            .map_err(|_full| Refusal::BUSY)?;
         Ok(result)
     }
 }
@@ -193,7 +193,7 @@ fn take_batch<T, R>(
             || now > request.deadline
             || request.taken.take().is_some_and(|it| it.send(()).is_err());
         if is_stale {
-            let _caller_left = request.reply.send(Err(Refusal::Busy));
+            let _caller_left = request.reply.send(Err(Refusal::BUSY));
             return None;
         }
         Some(request)
@@ -223,7 +223,7 @@ where
             }
         }
         Err(refusal) => {
-            has_timed_out |= matches!(refusal, Refusal::Busy | Refusal::OutcomeUnknown);
+            has_timed_out |= matches!(refusal, Refusal::Busy { .. } | Refusal::OutcomeUnknown);
             for request in part {
                 let _caller_left = request.reply.send(Err(refusal.clone()));
             }
@@ -276,7 +276,7 @@ mod tests {
             batch.iter().map(|request| request.item).collect::<Vec<_>>(),
             [2]
         );
-        assert!(matches!(results[0].try_recv(), Ok(Err(Refusal::Busy))));
+        assert!(matches!(results[0].try_recv(), Ok(Err(Refusal::Busy { .. }))));
     }
 
     #[tokio::test]
@@ -294,7 +294,7 @@ mod tests {
                 .inspect(|_| resume.notify_one()),
         );
         assert!(
-            matches!(results, (Ok(1), Err(Refusal::Busy))),
+            matches!(results, (Ok(1), Err(Refusal::Busy { .. }))),
             "{results:?}"
         );
     }
@@ -311,7 +311,7 @@ mod tests {
         let expired = batcher
             .submit_by(1, Instant::now() + Duration::from_millis(20))
             .await;
-        assert!(matches!(expired, Err(Refusal::Busy)));
+        assert!(matches!(expired, Err(Refusal::Busy { .. })));
         let (second, third, ()) = futures::join!(batcher.submit(2), batcher.submit(3), async {
             turn.notify_one()
         });

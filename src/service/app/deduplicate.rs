@@ -193,7 +193,7 @@ impl Reader {
         let stock = store.stock(self.activity).await?;
         if stock.opens_at != self.opens_at {
             self.is_outdated.store(true, Ordering::Relaxed);
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         self.last_read.record(&stock);
         let orders = self.existing_orders(&store, &purchases, &stock).await?;

@@ -19,7 +19,6 @@ mod overload;
 mod substitute;
 
 use std::fmt::Debug;
-use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -35,7 +34,7 @@ use super::deduct::booking::{Outcome, Reservation};
 use super::sale::OpenSale;
 use super::waiting::caller::{Caller, Disconnect};
 use crate::domain::activity::{Activity, Booking};
-use crate::domain::busy::{BusyCause, Explained};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 use crate::gate::Admission;
@@ -51,7 +50,7 @@ pub(super) trait Handler: Debug + Send + Sync {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
         caller: &Caller,
-    ) -> Result<Outcome, Explained>;
+    ) -> Result<Outcome, Refusal>;
 }
 
 /// The handler that takes every step of a purchase.
@@ -66,7 +65,7 @@ impl Handler for Checkout {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
         caller: &Caller,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         if sale.activity.is_control() {
             check_control(&app.servers)?;
         }
@@ -78,8 +77,8 @@ impl Handler for Checkout {
         // Boxing this keeps the future of a loser small.
         let queued = Box::pin(async {
             match app.queue_purchase(&sale, &order, caller).await {
-                Err(error) if matches!(error.refusal, Refusal::Busy | Refusal::Limited { .. }) => {
-                    sale.shed(&order, error, &app.replays).await
+                Err(refusal @ (Refusal::Busy { .. } | Refusal::Limited { .. })) => {
+                    sale.shed(&order, refusal, &app.replays).await
                 }
                 result => result,
             }
@@ -92,26 +91,19 @@ impl App {
     /// Makes a purchase. It is idempotent: the same order id buys at most once, in any process.
     ///
     /// Cancelling the future does not cancel a purchase that has passed its pre-check.
-    pub async fn purchase(&self, order: NewOrder) -> Result<Outcome, Refusal> {
-        self.purchase_shared(Arc::new(order), || pending().boxed())
-            .await
-            .map_err(|error| error.refusal)
-    }
-
-    /// Does the same as [`Self::purchase`], for a caller that keeps the order. After `disconnect`, a
-    /// purchase that is not yet at the head of its line fails with `Busy`.
-    pub(crate) async fn purchase_shared(
+    /// After `disconnect`, a purchase that is not yet at the head of its line fails with `Busy`.
+    pub(crate) async fn purchase(
         &self,
         order: Arc<NewOrder>,
         disconnect: Disconnect,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         let caller = Caller::arriving(self.queue_options.queue_wait(), disconnect);
         let id = order.id.activity;
         let buy = |sale| self.handler.buy(self, sale, Arc::clone(&order), &caller);
 
         let mut sale = caller.wait_for(pin!(self.sale(id))).await?;
         let mut result = buy(Arc::clone(&sale)).await;
-        let is_busy = matches!(&result, Err(error) if matches!(error.refusal, Refusal::Busy));
+        let is_busy = matches!(result, Err(Refusal::Busy { .. }));
         if is_busy && sale.precheck.is_outdated() {
             // A concurrent purchase may have loaded it again already.
             if self
@@ -128,7 +120,7 @@ impl App {
             Ok(Outcome::Booked(_)) => "booked",
             Ok(Outcome::Accepted(_)) => "accepted",
             Ok(Outcome::Replayed(_)) => "replayed",
-            Err(error) => error.refusal.name(),
+            Err(refusal) => refusal.name(),
         };
         let labels = [
             ("strategy", sale.activity.strategy.into()),
@@ -145,7 +137,7 @@ impl App {
         sale: &Arc<OpenSale>,
         order: &Arc<NewOrder>,
         caller: &Caller,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         // The first poll takes a place in order of arrival, and spares a refused purchase its task.
         let mut waiting = Arc::clone(sale)
             .wait_in_line(Arc::clone(order), caller.arrived)
@@ -166,7 +158,7 @@ impl App {
             let mut task = self.tasks.spawn(in_current_request(async move {
                 let permits = tokio::select! {
                     biased;
-                    Ok(()) = left => Err(Refusal::Busy),
+                    Ok(()) = left => Err(Refusal::BUSY),
                     permits = waiting => permits,
                 };
                 // Boxing this keeps a waiting purchase small.
@@ -184,7 +176,7 @@ impl App {
         if let Ok(Ok(Outcome::Accepted(_))) = result {
             self.wake_consumer(sale);
         }
-        result.unwrap_or_else(|_panicked| Err(Refusal::OutcomeUnknown.into()))
+        result.unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 }
 
@@ -230,7 +222,7 @@ impl OpenSale {
         order: Arc<NewOrder>,
         mut permits: Permits,
         deadline: Instant,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         // A purchase that has lost while it waited passes its place on, so that the whole line
         // shares a few reads.
         if !self.is_async() && self.precheck.last_read().rules_out(&order) {
@@ -248,22 +240,22 @@ impl OpenSale {
         order: Arc<NewOrder>,
         mut permits: Permits,
         deadline: Instant,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         let Some(gate) = &self.gate_client else {
-            return Ok(self.bypass_gate(order, deadline).await?);
+            return self.bypass_gate(order, deadline).await;
         };
         if self
             .backlog()
             .is_some_and(|it| it.replicas.is_missing_one())
         {
             let server = "a replica of Redis";
-            return Ok(self
+            return self
                 .replay_or(&order, Refusal::Unavailable { server })
-                .await?);
+                .await;
         }
         let requested_at = Instant::now();
         let Some(admission) = gate.admit(&order, deadline).await? else {
-            return Ok(self.fall_back(order, deadline).await?);
+            return self.fall_back(order, deadline).await;
         };
 
         if matches!(admission, Admission::SoldOut(_)) {
@@ -280,7 +272,7 @@ impl OpenSale {
             }
             // Redis is about to promise these units, so a bypass would get accepted orders rejected.
             Admission::Unknown if self.is_async() => {
-                self.replay_or(&order, Explained::from(BusyCause::GateOutdated))
+                self.replay_or(&order, BusyCause::GateOutdated.into())
                     .await?
             }
             Admission::Unknown => self.fall_back(order, deadline).await?,
@@ -299,7 +291,7 @@ impl OpenSale {
                 // The database's other units are reserved for others.
                 None => {
                     let left = gate.units_left(&order, &sku).await;
-                    return Err(Refusal::SoldOut { sku, left }.into());
+                    return Err(Refusal::SoldOut { sku, left });
                 }
             },
         };
@@ -360,11 +352,7 @@ impl OpenSale {
     }
 
     /// Returns the database's verdict on a purchase that cannot proceed now, or else `refusal`.
-    async fn replay_or<E: From<Refusal>>(
-        &self,
-        order: &Arc<NewOrder>,
-        refusal: E,
-    ) -> Result<Outcome, E> {
+    async fn replay_or(&self, order: &Arc<NewOrder>, refusal: Refusal) -> Result<Outcome, Refusal> {
         let original = self.precheck.check_on_arrival(order).await?;
         original.map(Outcome::Replayed).ok_or(refusal)
     }
@@ -389,10 +377,10 @@ impl OpenSale {
         order: Arc<NewOrder>,
         earlier: OrderId,
         deadline: Instant,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         let is_reserved = self.accepted(earlier).await?.is_some();
         let Some(backlog) = self.backlog() else {
-            return Ok(self.buy_from_database(order, deadline).await?);
+            return self.buy_from_database(order, deadline).await;
         };
         if !is_reserved {
             if let Some(original) = self.precheck.check(&order).await? {
@@ -412,12 +400,11 @@ impl OpenSale {
         // After a data loss in Redis, only the database knows whether this is a replay.
         match self.precheck.check(&order).await {
             Ok(Some(original)) => Ok(Outcome::Replayed(original)),
-            Err(Refusal::IdempotencyKeyReused) => Err(Refusal::IdempotencyKeyReused.into()),
+            Err(Refusal::IdempotencyKeyReused) => Err(Refusal::IdempotencyKeyReused),
             Ok(None) | Err(_) => Err(Refusal::AlreadyPurchased {
                 order_id: earlier,
                 status: OrderState::Accepted,
-            }
-            .into()),
+            }),
         }
     }
 

@@ -62,7 +62,7 @@ impl Reads {
         });
         timeout(READ_TIMEOUT, batcher.submit(id))
             .await
-            .unwrap_or(Err(Refusal::Busy))?
+            .unwrap_or(Err(Refusal::BUSY))?
     }
 
     /// Returns the activity's settings, which all the first buyers of a spike need.
@@ -82,7 +82,7 @@ impl Reads {
         });
         timeout(READ_TIMEOUT, batcher.submit(()))
             .await
-            .unwrap_or(Err(Refusal::Busy))?
+            .unwrap_or(Err(Refusal::BUSY))?
     }
 
     /// Returns the activity, or `NotFound`.
@@ -96,7 +96,7 @@ impl Reads {
         });
         timeout(READ_TIMEOUT, batcher.submit(()))
             .await
-            .unwrap_or(Err(Refusal::Busy))?
+            .unwrap_or(Err(Refusal::BUSY))?
     }
 
     /// Lists activities in descending order of id.

@@ -1,13 +1,14 @@
-//! The causes of [`Refusal::Busy`].
-//!
-//! The released variant has no field, so a cause travels beside it. Without one, the detail of `Busy`
-//! must hold for any wait that ran out: for other requests, a lock, a connection or a statement.
-
-use super::error::Refusal;
+//! The reasons for which a request receives `busy`.
 
 /// Why a request has to be retried. The message is the problem's detail.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
-pub(crate) enum BusyCause {
+pub enum BusyCause {
+    /// A wait ran out: for other requests, a lock, a connection or a statement.
+    #[error(
+        "the service is overloaded, or is waiting for a lock or a slow server; retry the same \
+         request"
+    )]
+    Timeout,
     #[error("there are too many concurrent requests; retry the same request")]
     RequestLimit,
     #[error(
@@ -43,39 +44,4 @@ pub(crate) enum BusyCause {
     GateOutdated,
     #[error("the user's previous order is still being released; retry the same request")]
     EarlierOrder,
-}
-
-/// A refusal, with its cause if it is `Busy` and the cause is known.
-#[derive(Debug)]
-pub(crate) struct Explained {
-    pub refusal: Refusal,
-    pub cause: Option<BusyCause>,
-}
-
-impl Explained {
-    /// Returns the RFC 9457 response body.
-    pub fn problem(&self) -> String {
-        match self.cause {
-            Some(cause) => self.refusal.problem_with_detail(cause.to_string()),
-            None => self.refusal.problem(),
-        }
-    }
-}
-
-impl From<Refusal> for Explained {
-    fn from(refusal: Refusal) -> Self {
-        Self {
-            refusal,
-            cause: None,
-        }
-    }
-}
-
-impl From<BusyCause> for Explained {
-    fn from(cause: BusyCause) -> Self {
-        Self {
-            refusal: Refusal::Busy,
-            cause: Some(cause),
-        }
-    }
 }

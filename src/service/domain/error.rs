@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumMessage, EnumProperty};
 
+use super::busy::BusyCause;
 use super::id::{OrderId, Sku};
 use super::order_state::OrderState;
 
@@ -31,11 +32,14 @@ use super::order_state::OrderState;
 #[serde(untagged)]
 pub enum Refusal {
     /// Invalid request
-    #[error("{}", split_pointer(why).0)]
+    #[error("{why}")]
     #[strum(props(status = 400))]
     InvalidRequest {
         #[serde(skip)]
         why: String,
+        /// The JSON Pointer to the invalid field of the request's body.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pointer: Option<String>,
     },
     /// Authentication required
     #[error("send a valid token in the header Authorization: Bearer TOKEN")]
@@ -148,12 +152,12 @@ pub enum Refusal {
     #[strum(props(status = 503, retry_s = 5))]
     ActivityPaused,
     /// Service busy
-    #[error(
-        "the service is overloaded, or is waiting for a lock or a slow server; retry the same \
-         request"
-    )]
+    #[error("{cause}")]
     #[strum(props(status = 503, retry_s = 1))]
-    Busy,
+    Busy {
+        #[serde(skip)]
+        cause: BusyCause,
+    },
     /// Outcome unknown
     #[error("the request may have taken effect; retry the same request to learn its outcome")]
     #[strum(props(status = 503, retry_s = 2))]
@@ -181,17 +185,8 @@ struct Problem<'a> {
     title: &'static str,
     status: u16,
     detail: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pointer: Option<String>,
     #[serde(flatten)]
     members: &'a Refusal,
-}
-
-/// Separates the message of [`Refusal::invalid_field`] from its pointer, if `why` has one.
-fn split_pointer(why: &str) -> (&str, Option<String>) {
-    why.rsplit_once('\n')
-        .and_then(|(message, last)| Some((message, Some(serde_json::from_str(last).ok()?))))
-        .unwrap_or((why, None))
 }
 
 fn order_hint(status: OrderState) -> &'static str {
@@ -203,19 +198,32 @@ fn order_hint(status: OrderState) -> &'static str {
     }
 }
 
+impl From<BusyCause> for Refusal {
+    fn from(cause: BusyCause) -> Self {
+        Self::Busy { cause }
+    }
+}
+
 impl Refusal {
+    /// The refusal of a request whose wait has run out.
+    pub const BUSY: Self = Self::Busy {
+        cause: BusyCause::Timeout,
+    };
+
     /// Creates an [`InvalidRequest`](Self::InvalidRequest) with `why` as its detail.
     pub fn invalid(why: impl ToString) -> Self {
         Self::InvalidRequest {
             why: why.to_string(),
+            pointer: None,
         }
     }
 
-    /// Does the same as [`Self::invalid`], for the field of the request's body at a JSON Pointer.
-    ///
-    /// The released variant cannot gain a field, so the pointer is the last line of `why`, in JSON.
-    pub(crate) fn invalid_field(pointer: &str, why: impl std::fmt::Display) -> Self {
-        Self::invalid(format!("{why}\n{}", serde_json::json!(pointer)))
+    /// Creates an [`InvalidRequest`](Self::InvalidRequest) for the field of the body at `pointer`.
+    pub(crate) fn invalid_field(pointer: &str, why: impl ToString) -> Self {
+        Self::InvalidRequest {
+            why: why.to_string(),
+            pointer: Some(pointer.to_string()),
+        }
     }
 
     /// Returns whether the request was decided. Otherwise a retry may have a different outcome.
@@ -223,7 +231,7 @@ impl Refusal {
         match self {
             Self::Limited { .. }
             | Self::ActivityPaused
-            | Self::Busy
+            | Self::Busy { .. }
             | Self::OutcomeUnknown
             | Self::Unavailable { .. }
             | Self::Internal
@@ -275,19 +283,11 @@ impl Refusal {
 
     /// Returns the RFC 9457 response body.
     pub fn problem(&self) -> String {
-        self.problem_with_detail(self.to_string())
-    }
-
-    pub(super) fn problem_with_detail(&self, detail: String) -> String {
         let problem = Problem {
             r#type: self.type_uri(),
             title: self.title(),
             status: self.status(),
-            detail,
-            pointer: match self {
-                Self::InvalidRequest { why } => split_pointer(why).1,
-                _ => None,
-            },
+            detail: self.to_string(),
             members: self,
         };
         // Most responses in a spike are problems, and this size spares them a reallocation.
@@ -296,11 +296,11 @@ impl Refusal {
         String::from_utf8(body).unwrap_or_default()
     }
 
-    /// Returns the value of the `Retry-After` header in seconds, if the response has one.
-    pub(crate) fn retry_s(&self) -> Option<i64> {
+    /// Returns the usual number of seconds until a retry, if the response asks for one.
+    pub(crate) fn retry_s(&self) -> Option<u64> {
         match self {
-            Self::Limited { wait_s, .. } => i64::try_from(*wait_s).ok(),
-            _ => self.get_int("retry_s"),
+            Self::Limited { wait_s, .. } => Some(*wait_s),
+            _ => self.get_int("retry_s").map(i64::unsigned_abs),
         }
     }
 }

@@ -17,7 +17,7 @@ use super::extract::require_json;
 use super::problem::forbidden;
 use crate::auth::{Scope, Tokens};
 use crate::bulkhead::Bulkhead;
-use crate::domain::busy::{BusyCause, Explained};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 
 /// The access rules and concurrency limits that a `/v1` request must pass to reach its handler.
@@ -67,7 +67,7 @@ impl Access {
         request: &Request<B>,
         has_body: bool,
         required: Scope,
-    ) -> Result<Admitted<'_>, Explained> {
+    ) -> Result<Admitted<'_>, Refusal> {
         self.check_origin(request)?;
 
         let authorization = request.headers().get(header::AUTHORIZATION);
@@ -75,7 +75,7 @@ impl Access {
             .tokens
             .scope(authorization.and_then(|value| value.to_str().ok()))?;
         if scope != required && scope != Scope::Operator {
-            return Err(Refusal::Forbidden.into());
+            return Err(Refusal::Forbidden);
         }
         if has_body {
             require_json(request.headers())?;
@@ -161,12 +161,9 @@ pub(super) async fn check(
     State((access, required)): State<(Arc<Access>, Scope)>,
     mut request: Request<Body>,
     next: Next,
-) -> Result<Response, Explained> {
+) -> Result<Response, Refusal> {
     let admitted = match access.admit(&request, !request.body().is_end_stream(), required) {
-        Err(Explained {
-            refusal: Refusal::Forbidden,
-            ..
-        }) => return Ok(forbidden(required)),
+        Err(Refusal::Forbidden) => return Ok(forbidden(required)),
         admitted => admitted?,
     };
     request.extensions_mut().insert(admitted.scope);

@@ -13,11 +13,10 @@ use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, OptionalBody, Path, Query};
 use super::page::{Page, PageQuery};
-use super::peer;
+use super::{peer, problem};
 use crate::app::{App, Outcome};
 use crate::auth::Scope;
 use crate::domain::activity::UserId;
-use crate::domain::busy::Explained;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
 use crate::import::OrderIds;
@@ -93,38 +92,31 @@ pub(super) async fn purchase(
     order_ids: OrderIds,
     headers: HeaderMap,
     Body(request): Body<PurchaseRequest>,
-) -> Result<Response, Explained> {
-    buy(&app, request.into_order(activity, &order_ids, &headers)?).await
+) -> Result<Response, Refusal> {
+    let order = request.into_order(activity, &order_ids, &headers)?;
+    Ok(buy(&app, order).await)
 }
 
-pub(super) async fn buy(app: &App, order: NewOrder) -> Result<Response, Explained> {
+pub(super) async fn buy(app: &App, order: NewOrder) -> Response {
     let id = order.id;
     let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
     let order = Arc::new(order);
     let arrived = Instant::now();
-    let outcome = match app
-        .purchase_shared(Arc::clone(&order), peer::disconnect)
-        .await
-    {
-        Ok(outcome) => outcome,
-        Err(mut error) => {
-            let Some(retry_s) = app.retry_after_s(&order, arrived, &error.refusal) else {
-                return Err(error);
-            };
-            // The other released variants cannot carry the time.
-            if let Refusal::Limited { wait_s, .. } = &mut error.refusal {
-                *wait_s = retry_s;
-            }
-            return Ok(([(header::RETRY_AFTER, retry_s)], error).into_response());
+    match app.purchase(Arc::clone(&order), peer::disconnect).await {
+        Ok(Outcome::Booked(order)) => {
+            (StatusCode::CREATED, location(), Json(order)).into_response()
         }
-    };
-
-    let response = match outcome {
-        Outcome::Booked(order) => (StatusCode::CREATED, location(), Json(order)).into_response(),
-        Outcome::Accepted(order) => (StatusCode::ACCEPTED, location(), Json(order)).into_response(),
-        Outcome::Replayed(order) => ([("idempotent-replay", "true")], Json(order)).into_response(),
-    };
-    Ok(response)
+        Ok(Outcome::Accepted(order)) => {
+            (StatusCode::ACCEPTED, location(), Json(order)).into_response()
+        }
+        Ok(Outcome::Replayed(order)) => {
+            ([("idempotent-replay", "true")], Json(order)).into_response()
+        }
+        Err(refusal) => {
+            let retry_s = app.retry_after_s(&order, arrived, &refusal);
+            problem::respond(refusal, retry_s)
+        }
+    }
 }
 
 /// The owner of an order. Knowing an order id does not grant access to the order, so only an
@@ -191,11 +183,9 @@ pub(super) async fn cancel(
     Extension(scope): Extension<Scope>,
     Path(id): Path<OrderId>,
     OptionalBody(owner): OptionalBody<OfUser>,
-) -> Result<Json<Order>, Explained> {
+) -> Result<Json<Order>, Refusal> {
     let owner = owner.unwrap_or(OfUser { user_id: None });
-    app.cancel_explained(id, owner.required_for(scope)?)
-        .await
-        .map(Json)
+    app.cancel(id, owner.required_for(scope)?).await.map(Json)
 }
 
 /// List an activity's orders

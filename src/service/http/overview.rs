@@ -120,7 +120,7 @@ pub(super) async fn read(
     match tokio::time::timeout(READ_TIMEOUT, result).await {
         Ok(Ok(overview)) => Ok(Json(overview).into_response()),
         Ok(Err(refusal)) => Err(refusal.clone()),
-        Err(_elapsed) => Err(Refusal::Busy),
+        Err(_elapsed) => Err(Refusal::BUSY),
     }
 }
 

@@ -11,7 +11,6 @@ use super::order::OfUser;
 use super::page::{Page, PageQuery};
 use crate::auth::Scope;
 use crate::domain::activity::UserId;
-use crate::domain::busy::Explained;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Order, OrderId, RefundedUnits};
 use crate::store::{Payment, PaymentOutcome, Refund};
@@ -59,7 +58,7 @@ pub(super) async fn pay(
     Extension(scope): Extension<Scope>,
     Path(id): Path<OrderId>,
     Body(request): Body<PaymentRequest>,
-) -> Result<Json<PaymentResult>, Explained> {
+) -> Result<Json<PaymentResult>, Refusal> {
     check_text("provider", &request.provider, 64)?;
     check_text("provider_txn", &request.provider_txn, 255)?;
 
@@ -70,9 +69,7 @@ pub(super) async fn pay(
         provider: request.provider,
         provider_txn: request.provider_txn,
     };
-    let (outcome, order) = app
-        .pay_explained(id, owner.required_for(scope)?, &payment)
-        .await?;
+    let (outcome, order) = app.pay(id, owner.required_for(scope)?, &payment).await?;
     Ok(Json(PaymentResult { outcome, order }))
 }
 

@@ -6,49 +6,42 @@ use serde_json::{Value, json};
 use strum::EnumProperty;
 
 use crate::auth::Scope;
-use crate::domain::busy::Explained;
 use crate::domain::error::{PROBLEM_JSON, Refusal};
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        Explained::from(self).into_response()
+        let retry_s = self.retry_s();
+        respond(self, retry_s)
     }
 }
 
-impl IntoResponse for Explained {
-    fn into_response(self) -> Response {
-        let mut response = Response::new(self.problem().into());
-        let refusal = self.refusal;
-        let status =
-            StatusCode::from_u16(refusal.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        *response.status_mut() = status;
+/// Builds a problem response, which tells the client to retry after `retry_s` seconds.
+pub(super) fn respond(refusal: Refusal, retry_s: Option<u64>) -> Response {
+    let mut response = Response::new(refusal.problem().into());
+    let status =
+        StatusCode::from_u16(refusal.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    *response.status_mut() = status;
 
-        let headers = response.headers_mut();
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
-        if let Some(challenge) = refusal.get_str("www_authenticate") {
-            headers.insert(
-                header::WWW_AUTHENTICATE,
-                HeaderValue::from_static(challenge),
-            );
-        }
-        if let Some(wait_s) = refusal.retry_s() {
-            headers.insert(header::RETRY_AFTER, wait_s.into());
-        }
-        if let Refusal::Limited {
-            limit,
-            quota,
-            wait_s,
-        } = refusal
-        {
-            insert_rate_limit(headers, limit, quota, wait_s);
-        }
-
-        if status.is_server_error() {
-            // The server reads this extension to log the problem type with the request id.
-            response.extensions_mut().insert(refusal);
-        }
-        response
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
+    if let Some(challenge) = refusal.get_str("www_authenticate") {
+        headers.insert(
+            header::WWW_AUTHENTICATE,
+            HeaderValue::from_static(challenge),
+        );
     }
+    if let Some(retry_s) = retry_s {
+        headers.insert(header::RETRY_AFTER, retry_s.into());
+        if let Refusal::Limited { limit, quota, .. } = refusal {
+            insert_rate_limit(headers, limit, quota, retry_s);
+        }
+    }
+
+    if status.is_server_error() {
+        // The server reads this extension to log the problem type with the request id.
+        response.extensions_mut().insert(refusal);
+    }
+    response
 }
 
 /// Returns [`Refusal::Forbidden`] with the scope that the route requires, as in RFC 6750.

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use axum::body::Bytes;
 use axum::http::{Method, Request};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use uuid::Uuid;
 
 use super::access::Access;
@@ -50,7 +50,7 @@ impl Shortcut {
             .into_order(activity, &self.order_ids, request.headers())
             .ok()?;
 
-        let response = order::buy(&self.app, order).await.into_response();
+        let response = order::buy(&self.app, order).await;
         self.latency.record(response.status(), started.elapsed());
         Some(response)
     }

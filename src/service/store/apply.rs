@@ -50,7 +50,7 @@ impl Store {
         }
         let statement = batch.statement(write, Commit::Auto, self.ignores_closing_time);
         if stock.asked_at.elapsed() > TRANSACTION_MAX {
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         match connection.rows(statement).await {
             Ok(rows) => batch.into_booked(&rows),

@@ -194,7 +194,7 @@ impl<'a> Scan<'a> {
         }
 
         let turn = timeout(LONG_SCAN_TIMEOUT, store.long_scans.acquire()).await;
-        let _turn = turn.map_err(|_elapsed| Refusal::Busy)?;
+        let _turn = turn.map_err(|_elapsed| Refusal::BUSY)?;
         let connection = store.pool.get().await?;
         connection
             .long_read(long_scan_settings(store.dialect), select, LONG_SCAN_TIMEOUT)

@@ -29,6 +29,6 @@ impl Store {
     /// The holder of a distributed lock calls this as soon as it has the lock. A later deadline would waste the
     /// lock's time under overload. It would also stop a paused holder, which is the job of the activity's guard.
     pub(crate) fn claim_tickets(&self) -> Result<(), Refusal> {
-        self.tickets.claim_all().then_some(()).ok_or(Refusal::Busy)
+        self.tickets.claim_all().then_some(()).ok_or(Refusal::BUSY)
     }
 }

@@ -50,7 +50,7 @@ impl From<sqlx::Error> for Refusal {
             "40001" | "40P01" | "1213" | "1020" | "517" => Self::Conflict,
             _ if is_cluster_conflict(db) => Self::Conflict,
             // A lock was not granted in time, or a statement took too long.
-            "55P03" | "57014" | "25P03" | "1205" | "1969" | "3024" | "5" | "6" | "261" => Self::Busy,
+            "55P03" | "57014" | "25P03" | "1205" | "1969" | "3024" | "5" | "6" | "261" => Self::BUSY,
             // The server is read-only, or it is a Galera node without a quorum.
             "25006" | "8" | "1290" | "1792" | "1836" | "1047" => {
                 tracing::warn!(%error, "the database accepts no writes");

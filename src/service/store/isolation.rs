@@ -57,7 +57,7 @@ impl Store {
             }
         };
         let permit = timeout(STATEMENT_MAX, either).await;
-        Ok(permit.map_err(|_elapsed| Refusal::Busy)?.ok())
+        Ok(permit.map_err(|_elapsed| Refusal::BUSY)?.ok())
     }
 
     /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they

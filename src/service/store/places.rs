@@ -53,7 +53,7 @@ pub(crate) enum Place {
 pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Refusal> {
     let permit = timeout(CONNECTION_WAIT, Arc::clone(semaphore).acquire_owned()).await;
     permit
-        .map_err(|_elapsed| Refusal::Busy)?
+        .map_err(|_elapsed| Refusal::BUSY)?
         .map_err(|_closed| Refusal::Internal)
 }
 
@@ -116,7 +116,7 @@ impl Places {
         self.give_way().await;
         timeout(wait, self.writers.acquire(workload))
             .await
-            .map_err(|_elapsed| Refusal::Busy)?
+            .map_err(|_elapsed| Refusal::BUSY)?
             .map_err(|_closed| Refusal::Internal)
     }
 

@@ -219,7 +219,7 @@ impl Tx {
                     .transpose()?
                 {
                     Some(1_i64) => Ok(()),
-                    Some(_) | None => Err(Refusal::Busy),
+                    Some(_) | None => Err(Refusal::BUSY),
                 }
             }
         }

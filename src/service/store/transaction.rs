@@ -213,7 +213,7 @@ impl Tx {
 
     fn check_age(&self) -> Result<(), Refusal> {
         if self.begun.elapsed() > TRANSACTION_MAX {
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         Ok(())
     }

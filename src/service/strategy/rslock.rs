@@ -58,7 +58,7 @@ impl Lock for Rslock {
                 }));
             }
             if started.elapsed() >= settings.wait() {
-                return Err(Refusal::Busy);
+                return Err(Refusal::BUSY);
             }
             tokio::time::sleep(RETRY.mul_f64(rand::random())).await;
         }

@@ -83,7 +83,7 @@ impl Batches {
             });
 
         let received = match timeout(QUEUE_WAIT, &mut result).await {
-            Err(_late) if self.withdraw(&product, order) => return Err(Refusal::Busy),
+            Err(_late) if self.withdraw(&product, order) => return Err(Refusal::BUSY),
             Err(_late) => timeout(BATCH_WAIT, result).await,
             received => received,
         };
@@ -117,7 +117,7 @@ impl Batches {
                 .decide(&activity, &mut batch)
                 .await
                 .err()
-                .unwrap_or(Refusal::Busy);
+                .unwrap_or(Refusal::BUSY);
             answer(&mut batch, |_| Some(Err(refusal.clone())));
         }
     }

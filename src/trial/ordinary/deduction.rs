@@ -77,7 +77,7 @@ impl Purchase<'_> {
             }
             tx.finish(Outcome::SoldOut).await?;
         }
-        Err(Refusal::Busy)
+        Err(Refusal::BUSY)
     }
 
     /// Each bucket needs a new transaction. Under REPEATABLE READ, an update keeps its lock even on
@@ -116,7 +116,7 @@ impl Purchase<'_> {
             ..LockOptions::default()
         };
         let client = self.servers.lock(StrategyKind::RedisSetNx)?.with(options);
-        let lock = client.acquire(&name).await.map_err(|_busy| Refusal::Busy)?;
+        let lock = client.acquire(&name).await.map_err(|_busy| Refusal::BUSY)?;
 
         let booked = self.under_lock().await;
         let _expires_otherwise = lock.release().await;

@@ -165,7 +165,7 @@ impl LibraryLock {
     ) -> Booked {
         let deadline = Instant::now() + wait;
         let permit = timeout_at(deadline, self.permits.acquire()).await;
-        let _permit = permit.ok().and_then(Result::ok).ok_or(Refusal::Busy)?;
+        let _permit = permit.ok().and_then(Result::ok).ok_or(Refusal::BUSY)?;
         let owner = self.idle_owners().pop_front().ok_or(Refusal::Internal)?;
 
         let wait = deadline.saturating_duration_since(Instant::now());
@@ -191,7 +191,7 @@ impl LibraryLock {
             self.handle(&error);
             UNAVAILABLE
         })?;
-        let Grant { hold, token } = grant.ok_or(Refusal::Busy)?;
+        let Grant { hold, token } = grant.ok_or(Refusal::BUSY)?;
         let valid_until = now().saturating_add(self.adapter.lease.as_nanos() as u64);
         record(Step::Granted { token, valid_until });
 

@@ -133,7 +133,7 @@ impl Pool {
 /// Takes a permit, or fails with [`Refusal::Busy`] after [`QUEUE_WAIT`].
 pub(super) async fn wait_for(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
     let permit = timeout(QUEUE_WAIT, permits.acquire()).await;
-    permit.ok().and_then(Result::ok).ok_or(Refusal::Busy)
+    permit.ok().and_then(Result::ok).ok_or(Refusal::BUSY)
 }
 
 pub(super) async fn in_time<T>(request: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
@@ -163,6 +163,9 @@ mod tests {
     async fn the_wait_for_an_exhausted_pool_ends_with_a_refusal() {
         let permits = Semaphore::new(1);
         let _held = wait_for(&permits).await.unwrap();
-        assert!(matches!(wait_for(&permits).await, Err(Refusal::Busy)));
+        assert!(matches!(
+            wait_for(&permits).await,
+            Err(Refusal::Busy { .. })
+        ));
     }
 }

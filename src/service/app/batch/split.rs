@@ -138,7 +138,7 @@ mod tests {
     async fn a_later_error_does_not_hide_an_unknown_outcome() {
         let fail = |items| match items {
             16 => Err(Refusal::OutcomeUnknown),
-            _ => Err(Refusal::Busy),
+            _ => Err(Refusal::BUSY),
         };
         assert_eq!(run(fail).await.0, ["outcome-unknown"; 16]);
     }

@@ -69,7 +69,8 @@ impl OpenSale {
         };
 
         // Otherwise, the job would book the purchase long after its deadline.
-        if let (Reservation::New { requested_at }, Err(Refusal::Busy)) = (reservation, &result)
+        if let (Reservation::New { requested_at }, Err(Refusal::Busy { .. })) =
+            (reservation, &result)
             && gate.withdraw(&order, requested_at.into_std()).await
         {
             return result;
@@ -165,7 +166,7 @@ fn settle_unconfirmed<'a>(
         Err(refusal) => refusal,
     };
     match (refusal, booking) {
-        (Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }, _) => {
+        (Refusal::Busy { .. } | Refusal::Conflict | Refusal::Unavailable { .. }, _) => {
             Settlement::LeaveUndecided
         }
         // The purchase may be queued, and returned units may still fulfil it.
@@ -232,7 +233,7 @@ mod tests {
                 "reject background-2 nothing",
             ),
             (Err(Refusal::ActivityPaused), "release-2 nothing nothing"),
-            (Err(Refusal::Busy), "undecided undecided undecided"),
+            (Err(Refusal::BUSY), "undecided undecided undecided"),
             (Err(Refusal::Internal), "undecided nothing nothing"),
         ] {
             let settlements = [

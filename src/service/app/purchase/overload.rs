@@ -16,7 +16,6 @@ use crate::app::sale::OpenSale;
 use crate::app::waiting::caller::Caller;
 use crate::app::waiting::line::Place;
 use crate::app::waiting::retry::Outlook;
-use crate::domain::busy::Explained;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 
@@ -46,10 +45,12 @@ impl App {
         arrived: Instant,
         refusal: &Refusal,
     ) -> Option<u64> {
-        let usual_s = refusal.retry_s()?.unsigned_abs();
-        let sale = self.cached_sale(order.id.activity)?;
+        let usual_s = refusal.retry_s()?;
+        let Some(sale) = self.cached_sale(order.id.activity) else {
+            return Some(usual_s);
+        };
         let wait_s = match refusal {
-            Refusal::Busy => sale.schedule_retry(order, arrived),
+            Refusal::Busy { .. } => sale.schedule_retry(order, arrived),
             _ => usual_s,
         };
         let remaining = sale.closes_in();
@@ -130,13 +131,13 @@ impl OpenSale {
     pub(super) async fn shed(
         &self,
         order: &NewOrder,
-        error: Explained,
+        refusal: Refusal,
         replays: &Replays,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         match replays.original(order.id, self.precheck.last_read()).await {
             Some(original) if original.lines == order.lines => Ok(Outcome::Replayed(original)),
-            Some(_) => Err(Refusal::IdempotencyKeyReused.into()),
-            None => Err(error),
+            Some(_) => Err(Refusal::IdempotencyKeyReused),
+            None => Err(refusal),
         }
     }
 

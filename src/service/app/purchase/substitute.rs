@@ -10,7 +10,6 @@ use crate::app::App;
 use crate::app::deduct::booking::Outcome;
 use crate::app::sale::OpenSale;
 use crate::app::waiting::caller::Caller;
-use crate::domain::busy::Explained;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 use crate::strategy::Substitute;
@@ -24,7 +23,7 @@ impl Handler for Arc<dyn Substitute> {
         sale: Arc<OpenSale>,
         order: Arc<NewOrder>,
         caller: &Caller,
-    ) -> Result<Outcome, Explained> {
+    ) -> Result<Outcome, Refusal> {
         if !self.replaces(sale.activity.id) {
             return Checkout.buy(app, sale, order, caller).await;
         }
@@ -42,6 +41,6 @@ impl Handler for Arc<dyn Substitute> {
             original.map(Outcome::Replayed).ok_or(Refusal::Conflict)
         });
         let outcome = purchase.map(|joined| joined.unwrap_or(Err(Refusal::OutcomeUnknown)));
-        Ok(caller.wait_for_outcome(outcome).await?)
+        caller.wait_for_outcome(outcome).await
     }
 }

@@ -99,7 +99,7 @@ impl GateClient {
         match self.admissions.submit_by(Arc::clone(order), deadline).await {
             Ok(admission) => Ok(admission),
             // Overload in this process says nothing about Redis.
-            Err(Refusal::Busy) => Err(Refusal::Busy),
+            Err(Refusal::Busy { .. }) => Err(Refusal::BUSY),
             Err(_) => Ok(None),
         }
     }
@@ -198,7 +198,7 @@ impl Admitter {
             match self.reconcile_and_admit(&orders).await {
                 // A reconciliation has found no free connection to the database, which must not open
                 // the breaker.
-                Err(Refusal::Busy) => Ok(Err(Refusal::Busy)),
+                Err(Refusal::Busy { .. }) => Ok(Err(Refusal::BUSY)),
                 admissions => admissions.map(Ok),
             }
         };

@@ -76,7 +76,7 @@ impl App {
             Ok(()) => Ok(()),
             // These errors state that nothing was done, but an earlier step may have been
             // committed.
-            Err(Refusal::Busy | Refusal::Conflict | Refusal::Unavailable { .. }) => {
+            Err(Refusal::Busy { .. } | Refusal::Conflict | Refusal::Unavailable { .. }) => {
                 Err(Refusal::OutcomeUnknown)
             }
             Err(refusal) => Err(refusal),
@@ -139,7 +139,7 @@ impl App {
                 applied => applied?,
             }
         }
-        Err(Refusal::Busy)
+        Err(Refusal::BUSY)
     }
 
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.

@@ -13,7 +13,7 @@ use crate::app::sale::OpenSale;
 use crate::app::stalls::Work;
 use crate::app::{App, lock};
 use crate::domain::activity::{Activity, LockScope, Sku, UserId};
-use crate::domain::busy::{BusyCause, Explained};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
 
@@ -40,16 +40,6 @@ impl App {
     /// Cancels an unpaid order and returns its units. Cancelling a closed order has no effect. An
     /// accepted order that the database keeps refusing is rejected instead.
     pub async fn cancel(&self, id: OrderId, user: Option<&UserId>) -> Result<Order, Refusal> {
-        let cancelled = self.cancel_explained(id, user).await;
-        cancelled.map_err(|error| error.refusal)
-    }
-
-    /// Does the same as [`Self::cancel`], and says why an accepted order is not booked yet.
-    pub(crate) async fn cancel_explained(
-        &self,
-        id: OrderId,
-        user: Option<&UserId>,
-    ) -> Result<Order, Explained> {
         for _ in 0..CANCEL_ATTEMPTS {
             let order = self.order(id, user).await?;
             match order.status {
@@ -57,7 +47,7 @@ impl App {
                     match self.sale(id.activity).await?.reject_if_stuck(&order).await {
                         Ok(false) => return Err(self.why_unbooked(id).await.into()),
                         Ok(true) | Err(Refusal::Conflict) => {}
-                        Err(refusal) => return Err(refusal.into()),
+                        Err(refusal) => return Err(refusal),
                     }
                 }
                 OrderState::Closed => {
@@ -70,7 +60,7 @@ impl App {
                     return Ok(order);
                 }
                 status @ (OrderState::Paid | OrderState::Rejected) => {
-                    return Err(Refusal::NotAllowedInState { status }.into());
+                    return Err(Refusal::NotAllowedInState { status });
                 }
                 OrderState::PendingPayment => {
                     match self
@@ -78,7 +68,7 @@ impl App {
                         .await
                     {
                         Ok(_) | Err(Refusal::Conflict) => {}
-                        Err(refusal) => return Err(refusal.into()),
+                        Err(refusal) => return Err(refusal),
                     }
                 }
             }

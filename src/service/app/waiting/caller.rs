@@ -61,17 +61,17 @@ impl Caller {
         tokio::select! {
             biased;
             result = step => result,
-            () = self.gives_up() => Err(Refusal::Busy),
+            () = self.gives_up() => Err(Refusal::BUSY),
         }
     }
 
     /// Waits for a step that may have an effect, and that continues in a task of its own.
-    pub async fn wait_for_outcome<T, E: From<Refusal>>(
+    pub async fn wait_for_outcome<T>(
         &self,
-        step: impl Future<Output = Result<T, E>> + Unpin,
-    ) -> Result<T, E> {
+        step: impl Future<Output = Result<T, Refusal>> + Unpin,
+    ) -> Result<T, Refusal> {
         timeout_at(self.arrived + RESPONSE_TIMEOUT, step)
             .await
-            .unwrap_or_else(|_elapsed| Err(Refusal::OutcomeUnknown.into()))
+            .unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 }

@@ -124,13 +124,13 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         let permit = match Arc::clone(&self.head).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_full) => {
-                let _waiter = self.join(arrived).ok_or(Refusal::Busy)?;
+                let _waiter = self.join(arrived).ok_or(Refusal::BUSY)?;
                 let permit = timeout_at(
                     arrived + self.wait_max,
                     Arc::clone(&self.head).acquire_owned(),
                 )
                 .await;
-                permit.ok().and_then(Result::ok).ok_or(Refusal::Busy)?
+                permit.ok().and_then(Result::ok).ok_or(Refusal::BUSY)?
             }
         };
         Ok(Place {
@@ -152,7 +152,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         let mut booking = std::pin::pin!(self.batcher.submit_by(entry, deadline - START_TIME / 2));
         let booked = match timeout_at(deadline, &mut booking).await {
             Ok(booked) => booked?,
-            Err(_elapsed) if ticket.withdraw() => return Err(Refusal::Busy),
+            Err(_elapsed) if ticket.withdraw() => return Err(Refusal::BUSY),
             Err(_elapsed) => booking.await?,
         };
 
@@ -162,7 +162,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
             let mut waiters = lock(&self.waiters);
             waiters.vacancies += TARGET_SHARE / self.used_share(&waiters).max(FULL_SHARE);
         } else if now >= deadline && ticket.withdraw() {
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         Ok(booked)
     }

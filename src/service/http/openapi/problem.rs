@@ -72,7 +72,7 @@ fn example(problem: ProblemType) -> Refusal {
             wait_s: 1,
         },
         ProblemType::ActivityPaused => Refusal::ActivityPaused,
-        ProblemType::Busy => Refusal::Busy,
+        ProblemType::Busy => Refusal::BUSY,
         ProblemType::OutcomeUnknown => Refusal::OutcomeUnknown,
         ProblemType::Unavailable => Refusal::Unavailable {
             server: "the database",

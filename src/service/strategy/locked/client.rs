@@ -31,7 +31,7 @@ impl Lock for LockClient {
         let name = activity.key_name().parse().map_err(Refusal::invalid)?;
         match LockClient::acquire(&client, &name).await {
             Ok(guard) => Ok(Box::new(guard)),
-            Err(AcquireError::Busy) => Err(Refusal::Busy),
+            Err(AcquireError::Busy) => Err(Refusal::BUSY),
             Err(error @ (AcquireError::Unavailable(_) | AcquireError::Unknown(_))) => {
                 tracing::warn!(%error, "cannot acquire the lock");
                 Err(Refusal::Unavailable {

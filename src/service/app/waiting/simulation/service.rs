@@ -136,7 +136,7 @@ impl Database {
                 acquired
                     .ok()
                     .filter(|_| tickets.claim_all())
-                    .ok_or(Refusal::Busy)?,
+                    .ok_or(Refusal::BUSY)?,
             );
             began = Some(Instant::now());
         }
@@ -149,12 +149,12 @@ impl Database {
             .await?;
         let _place = self.places.take().await?;
         if !tickets.claim_all() {
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         let began = began.unwrap_or_else(Instant::now);
         if rows.is_blocked {
             sleep(LOCK_TIMEOUT).await;
-            return Err(Refusal::Busy);
+            return Err(Refusal::BUSY);
         }
         self.round_trip().await;
 
@@ -241,7 +241,7 @@ impl Sale {
             Ok(Some(())) => Response::Booked,
             Ok(None) => Response::SoldOut,
             Err(refusal) => {
-                assert!(matches!(refusal, Refusal::Busy), "{refusal:?}");
+                assert!(matches!(refusal, Refusal::Busy { .. }), "{refusal:?}");
                 let _no_replay = timeout(SECOND, self.replays.submit(())).await;
                 Response::Refused
             }
@@ -259,7 +259,7 @@ impl Sale {
         let room = self
             .limits
             .enter(|| self.line.patience(self.sells_out_in()))
-            .map(|it| it.ok_or(Refusal::Busy));
+            .map(|it| it.ok_or(Refusal::BUSY));
         let _room = caller.wait_for(pin!(room)).await?;
         let _place = Arc::clone(&self.line).reach_head(caller.arrived).await?;
         if self.sold() == setup.stock {
