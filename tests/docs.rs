@@ -180,15 +180,9 @@ fn the_head_of_a_script_names_its_keys() {
 
 #[test]
 fn metrics_are_described_and_alerts_use_no_others() {
-    let code: String = files("src".as_ref(), ".rs").iter().map(read).collect();
-    let metrics = names(&code, "flashlock_");
-    for metric in &metrics {
-        // In `http/metrics.rs`, and where it is measured.
-        assert!(
-            code.matches(&format!("\"{metric}\"")).count() > 1,
-            "{metric} is not described, or not measured"
-        );
-    }
+    // The compiler warns of a constant there that nothing measures.
+    let metrics = names(&read("src/service/metric.rs"), "flashlock_");
+    assert!(metrics.len() > 10, "{metrics:?}");
     assert_names_all("docs/operations.md", metrics.iter().map(String::as_str));
     for user in ["compose/alerts.yaml", "compose/dashboard.json"] {
         for used in names(&read(user), "flashlock_") {

@@ -18,6 +18,7 @@ use uuid::Uuid;
 pub(super) use self::split::run_in_parts;
 use super::lock;
 use crate::domain::error::Refusal;
+use crate::metric;
 
 /// Callers receive `Busy` when this many items are queued.
 pub(super) const QUEUE_MAX: usize = 10_000;
@@ -91,7 +92,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
                     drop(waiting);
 
                     if !batch.is_empty() {
-                        metrics::histogram!("flashlock_batch_orders", "queue" => name)
+                        metrics::histogram!(metric::BATCH_ORDERS, "queue" => name)
                             .record(batch.len() as f64);
                         let items = batch.len();
                         let started = Instant::now();
@@ -276,7 +277,10 @@ mod tests {
             batch.iter().map(|request| request.item).collect::<Vec<_>>(),
             [2]
         );
-        assert!(matches!(results[0].try_recv(), Ok(Err(Refusal::Busy { .. }))));
+        assert!(matches!(
+            results[0].try_recv(),
+            Ok(Err(Refusal::Busy { .. }))
+        ));
     }
 
     #[tokio::test]

@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::App;
 use super::stalls::{Stalls, Work};
 use crate::domain::error::Refusal;
+use crate::metric;
 use crate::sink::{Failure, Scope, SendError, Sink};
 use crate::store::{ClaimOrder, ClaimedEvent, Store};
 use pacer::{Allowance, Pacer, Ticket};
@@ -66,8 +67,8 @@ impl App {
     pub async fn count_events(&self) -> Result<bool, Refusal> {
         if self.relay.is_some() {
             let (waiting, dead) = self.store.count_events().await?;
-            metrics::gauge!("flashlock_outbox_events", "state" => "waiting").set(waiting as f64);
-            metrics::gauge!("flashlock_outbox_events", "state" => "dead").set(dead as f64);
+            metrics::gauge!(metric::OUTBOX_EVENTS, "state" => "waiting").set(waiting as f64);
+            metrics::gauge!(metric::OUTBOX_EVENTS, "state" => "dead").set(dead as f64);
         }
         Ok(false)
     }
@@ -202,7 +203,7 @@ impl Relay {
             Err(Failure::Rejected | Failure::Overloaded | Failure::RateLimited) => "refused",
             Err(Failure::Unreachable) => "unreachable",
         };
-        metrics::counter!("flashlock_event_deliveries_total", "result" => label).increment(1);
+        metrics::counter!(metric::EVENT_DELIVERIES, "result" => label).increment(1);
 
         let Err(error) = result else {
             self.delivered.push(claimed.event.id);

@@ -38,6 +38,7 @@ use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 use crate::gate::Admission;
+use crate::metric;
 use crate::request_log::in_current_request;
 use crate::strategy::check_control;
 
@@ -92,7 +93,7 @@ impl App {
     ///
     /// Cancelling the future does not cancel a purchase that has passed its pre-check.
     /// After `disconnect`, a purchase that is not yet at the head of its line fails with `Busy`.
-    pub(crate) async fn purchase(
+    pub async fn purchase(
         &self,
         order: Arc<NewOrder>,
         disconnect: Disconnect,
@@ -126,7 +127,7 @@ impl App {
             ("strategy", sale.activity.strategy.into()),
             ("outcome", outcome),
         ];
-        metrics::counter!("flashlock_purchases_total", &labels).increment(1);
+        metrics::counter!(metric::PURCHASES, &labels).increment(1);
         result
     }
 
@@ -312,7 +313,7 @@ impl OpenSale {
 
     /// Handles a purchase that the gate could not decide.
     async fn fall_back(&self, order: Arc<NewOrder>, deadline: Instant) -> Result<Outcome, Refusal> {
-        metrics::counter!("flashlock_gate_fallbacks_total").increment(1);
+        metrics::counter!(metric::GATE_FALLBACKS).increment(1);
         self.bypass_gate(order, deadline).await
     }
 

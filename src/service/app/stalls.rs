@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use uuid::Uuid;
 
 use super::lock;
+use crate::metric;
 
 /// This outlasts a failover, and the deadlines of a statement and of a lock's wait.
 const STALL_AFTER: Duration = Duration::from_secs(15);
@@ -81,7 +82,7 @@ impl Stalls {
         }
 
         if matches!(work, Work::Step(_)) && all.keys().all(|failing| failing.job() != work.job()) {
-            metrics::gauge!("flashlock_job_last_success_timestamp_seconds", "name" => work.job())
+            metrics::gauge!(metric::JOB_LAST_SUCCESS_TIMESTAMP_SECONDS, "name" => work.job())
                 .set(Timestamp::now().as_millisecond() as f64 / 1000.0);
         }
     }

@@ -1,7 +1,4 @@
-//! Prometheus metrics: the recorder, the help texts and the `/metrics` route.
-//!
-//! A histogram's name ends with its unit, which selects its buckets. Labels must have low
-//! cardinality.
+//! The Prometheus recorder and the `/metrics` route.
 
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
@@ -11,14 +8,13 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use metrics::{
-    Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
-};
+use metrics::{Histogram, counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
 use super::extract::AppState;
 use super::monitoring::MonitoringAccess;
 use crate::domain::error::Refusal;
+use crate::metric;
 
 /// The buckets range from an in-memory check to the deadline of a request.
 const DURATION_BUCKETS_S: [f64; 14] = [
@@ -46,115 +42,20 @@ fn install_recorder() -> PrometheusHandle {
         .install_recorder()
         .expect("no other metrics recorder is installed");
 
-    describe();
+    metric::describe();
     set_initial_values();
     exporter
 }
 
-fn describe() {
-    describe_histogram!(
-        "flashlock_http_request_duration_seconds",
-        "HTTP request latency by route, method and status."
-    );
-    describe_counter!(
-        "flashlock_purchases_total",
-        "Purchases by strategy and outcome (booked, accepted, replayed or a problem type)."
-    );
-    describe_counter!(
-        "flashlock_orders_closed_total",
-        "Orders closed by cancellation, timeout, refund, or a payment that found no stock."
-    );
-    describe_histogram!(
-        "flashlock_lock_wait_seconds",
-        "Time spent acquiring a lock, including failed attempts."
-    );
-    describe_histogram!(
-        "flashlock_lock_hold_seconds",
-        "Time from acquiring a lock to committing the transaction that it protects."
-    );
-    describe_counter!(
-        "flashlock_fence_refusals_total",
-        "Stock writes rejected because of a stale fencing token."
-    );
-    describe_counter!(
-        "flashlock_fence_generations_total",
-        "Fencing generations started because a lock server lost its token counter."
-    );
-    describe_counter!(
-        "flashlock_rate_limit_fallbacks_total",
-        "Checks of shared rate limits that used local buckets because Redis was unavailable."
-    );
-    describe_histogram!(
-        "flashlock_batch_orders",
-        "Items per batch, such as a transaction, a pre-check or a Redis gate call."
-    );
-    describe_counter!(
-        "flashlock_gate_fallbacks_total",
-        "Purchases left to the database because Redis was slow, unavailable or had no stock count."
-    );
-    describe_histogram!(
-        "flashlock_gate_drift_units",
-        "Size of the corrections that reconciliation made to stock counts in Redis."
-    );
-    describe_gauge!(
-        "flashlock_backlog_depth",
-        "Orders that were accepted with 202 and are not booked yet, in all activities."
-    );
-    describe_gauge!(
-        "flashlock_backlog_age_seconds",
-        "Age of the oldest order that was accepted with 202 and is not booked yet."
-    );
-    describe_gauge!(
-        "flashlock_durability_alarms",
-        "Alarms about a setting that can lose confirmed data, or about a missing replica of Redis."
-    );
-    describe_gauge!(
-        "flashlock_gates_not_ready",
-        "Activities that are open, or open within a minute, whose stock is not loaded into Redis."
-    );
-    describe_counter!(
-        "flashlock_stock_corrections_total",
-        "Database stock counts corrected because they did not match the orders."
-    );
-    describe_gauge!(
-        "flashlock_outbox_events",
-        "Undelivered events by state (waiting or dead)."
-    );
-    describe_counter!(
-        "flashlock_event_deliveries_total",
-        "Event delivery attempts by result."
-    );
-    describe_gauge!(
-        "flashlock_unreadable_rows",
-        "Database rows that failed to decode within the last minute."
-    );
-    describe_gauge!(
-        "flashlock_job_last_success_timestamp_seconds",
-        "Unix time at which a background job last finished a step with no failing work."
-    );
-    describe_gauge!(
-        "flashlock_job_stalled",
-        "1 if a background job has work and has made no progress for 15 seconds, otherwise 0."
-    );
-    describe_gauge!(
-        "flashlock_database_up",
-        "1 if this process can reach the database, otherwise 0."
-    );
-    describe_gauge!(
-        "process_start_time_seconds",
-        "Start time of the process in seconds since the Unix epoch."
-    );
-}
-
 fn set_initial_values() {
-    gauge!("process_start_time_seconds").set(jiff::Timestamp::now().as_second() as f64);
+    gauge!(metric::PROCESS_START_TIME_SECONDS).set(jiff::Timestamp::now().as_second() as f64);
 
     // PromQL's `increase` misses the first increment unless the series was exported as 0 before.
-    counter!("flashlock_stock_corrections_total").absolute(0);
-    counter!("flashlock_fence_generations_total").absolute(0);
-    counter!("flashlock_rate_limit_fallbacks_total").absolute(0);
-    counter!("flashlock_gate_fallbacks_total").absolute(0);
-    let _registered = histogram!("flashlock_gate_drift_units");
+    counter!(metric::STOCK_CORRECTIONS).absolute(0);
+    counter!(metric::FENCE_GENERATIONS).absolute(0);
+    counter!(metric::RATE_LIMIT_FALLBACKS).absolute(0);
+    counter!(metric::GATE_FALLBACKS).absolute(0);
+    let _registered = histogram!(metric::GATE_DRIFT_UNITS);
 }
 
 /// Installs the recorder on the first call. Whatever is recorded before that is lost.
@@ -193,12 +94,12 @@ pub(super) async fn read(
         return Err(Refusal::Unauthorized);
     }
 
-    gauge!("flashlock_database_up").set(u8::from(app.is_ready()));
+    gauge!(metric::DATABASE_UP).set(u8::from(app.is_ready()));
     for (name, is_stalled) in app.job_states() {
-        gauge!("flashlock_job_stalled", "name" => name).set(u8::from(is_stalled));
+        gauge!(metric::JOB_STALLED, "name" => name).set(u8::from(is_stalled));
     }
-    gauge!("flashlock_durability_alarms").set(app.durability_alarms().len() as f64);
-    gauge!("flashlock_unreadable_rows").set(app.store.unreadable_rows().len() as f64);
+    gauge!(metric::DURABILITY_ALARMS).set(app.durability_alarms().len() as f64);
+    gauge!(metric::UNREADABLE_ROWS).set(app.store.unreadable_rows().len() as f64);
     Ok((
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],
         EXPORTER.render(),
@@ -227,7 +128,7 @@ pub(super) async fn record_request(request: Request, next: Next) -> Response {
 
 fn latency(route: String, method: &'static str, status: StatusCode) -> Histogram {
     histogram!(
-        "flashlock_http_request_duration_seconds",
+        metric::HTTP_REQUEST_DURATION_SECONDS,
         "route" => route,
         "method" => method,
         "status" => status.as_str().to_string(),

@@ -15,6 +15,7 @@ use super::{Decoder, Dialect, Store, Template, Tx, bind_all, parse, placeholders
 use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Line, Transition};
+use crate::metric;
 
 pub(super) const COLUMNS: &str = "state, opens_at, closes_at, min_reader_version, {now} AS now_ms, sku, \
     total, fence_generation, fence";
@@ -43,7 +44,7 @@ impl StockWrite {
     /// Records that the write's condition failed, and returns the error for it.
     pub(super) fn rejected(self) -> Refusal {
         if let Self::Fenced { .. } = self {
-            metrics::counter!("flashlock_fence_refusals_total").increment(1);
+            metrics::counter!(metric::FENCE_REFUSALS).increment(1);
         }
         Refusal::Conflict
     }

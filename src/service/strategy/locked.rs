@@ -22,6 +22,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard, LockScope, LockTerms};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
+use crate::metric;
 use crate::store::{FencedRows, StockRead, StockWrite, Store};
 
 /// The pause before the database is queried again about an unconfirmed commit.
@@ -82,7 +83,7 @@ impl<L: Lock> Strategy for Locked<L> {
         let labels = [("strategy", <&str>::from(activity.strategy))];
         let requested_at = Instant::now();
         let acquired = self.0.acquire(activity).await;
-        histogram!("flashlock_lock_wait_seconds", &labels).record(requested_at.elapsed());
+        histogram!(metric::LOCK_WAIT_SECONDS, &labels).record(requested_at.elapsed());
         let lock = acquired?;
 
         let acquired_at = Instant::now();
@@ -90,7 +91,7 @@ impl<L: Lock> Strategy for Locked<L> {
             Ok(read) => write(store, activity, change, &read, &*lock).await,
             Err(refusal) => Err(refusal),
         };
-        histogram!("flashlock_lock_hold_seconds", &labels).record(acquired_at.elapsed());
+        histogram!(metric::LOCK_HOLD_SECONDS, &labels).record(acquired_at.elapsed());
 
         // Releasing before the commit would let the next holder read the old stock.
         lock.release().await;
@@ -186,7 +187,7 @@ async fn fence_and_read(
         Err(Refusal::Conflict) if lock.is_held() => {
             let fence = store.fence(rows).await?;
             store.raise_generation(rows, fence.generation).await?;
-            counter!("flashlock_fence_generations_total").increment(1);
+            counter!(metric::FENCE_GENERATIONS).increment(1);
             let activity = rows.activity;
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
             store.claim(rows, token).await

@@ -14,6 +14,7 @@ use crate::app::stalls::Work;
 use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::Order;
+use crate::metric;
 use crate::store::QueuedActivity;
 
 /// The survey runs in every process, so it also reports a queue that no process consumes.
@@ -70,8 +71,8 @@ impl App {
                 .iter()
                 .map(|status| status.age_ms)
                 .fold(0, i64::max);
-            metrics::gauge!("flashlock_backlog_depth").set(depth as f64);
-            metrics::gauge!("flashlock_backlog_age_seconds").set(age_ms as f64 / 1000.0);
+            metrics::gauge!(metric::BACKLOG_DEPTH).set(depth as f64);
+            metrics::gauge!(metric::BACKLOG_AGE_SECONDS).set(age_ms as f64 / 1000.0);
         }
         results
             .into_iter()

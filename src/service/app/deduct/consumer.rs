@@ -23,6 +23,7 @@ use crate::app::sale::OpenSale;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, OrderState};
 use crate::gate::{Delivery, Gate};
+use crate::metric;
 use crate::store::may_be_limit;
 
 /// The most orders in one transaction.
@@ -113,7 +114,7 @@ impl Consumer {
             if batch.is_empty() {
                 break;
             }
-            metrics::histogram!("flashlock_batch_orders", "queue" => "consumer")
+            metrics::histogram!(metric::BATCH_ORDERS, "queue" => "consumer")
                 .record(batch.len() as f64);
 
             let started = Instant::now();

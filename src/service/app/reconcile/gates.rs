@@ -20,6 +20,7 @@ use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 use crate::gate::{self, Gate, Queue, Reconciled};
+use crate::metric;
 use crate::store::Watched;
 
 /// With more gates than this, the shards take turns over several runs.
@@ -58,7 +59,7 @@ impl App {
             .for_each_concurrent(CONCURRENCY, |shard| self.reconcile_shard(shard))
             .await;
 
-        metrics::gauge!("flashlock_gates_not_ready").set(lock(&self.gate_alarms).len() as f64);
+        metrics::gauge!(metric::GATES_NOT_READY).set(lock(&self.gate_alarms).len() as f64);
         Ok(false)
     }
 
@@ -117,7 +118,7 @@ impl App {
         for correction in &reconciled.corrections {
             if let Some(previous) = correction.was {
                 let drift = correction.became.abs_diff(previous);
-                metrics::histogram!("flashlock_gate_drift_units").record(drift as f64);
+                metrics::histogram!(metric::GATE_DRIFT_UNITS).record(drift as f64);
                 self.store.record_correction(id, correction).await?;
             }
         }

@@ -14,6 +14,7 @@ use crate::app::stalls::Work;
 use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind};
+use crate::metric;
 use crate::store::{Book, Store, Watched};
 
 /// A scan that takes longer continues in the background, so that it delays no other activity.
@@ -190,7 +191,7 @@ impl App {
                 Err(Refusal::Conflict) => continue,
                 applied => applied?,
             };
-            metrics::counter!("flashlock_stock_corrections_total").increment(1);
+            metrics::counter!(metric::STOCK_CORRECTIONS).increment(1);
             tracing::error!(activity = %id, ?book, "the stock count did not match the orders");
         }
         Ok(())

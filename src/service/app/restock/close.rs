@@ -16,6 +16,7 @@ use crate::domain::activity::{Activity, LockScope, Sku, UserId};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
+use crate::metric;
 
 pub(in crate::app) const JOB: &str = "order expiry";
 /// The most orders that one critical section closes, which bounds the delay for buyers.
@@ -204,7 +205,7 @@ impl OpenSale {
     async fn close_together(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), Refusal> {
         let closed = self.apply(&Change::Close(&orders, reason)).await?;
         let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
-        metrics::counter!("flashlock_orders_closed_total", "reason" => reason.to_string())
+        metrics::counter!(metric::ORDERS_CLOSED, "reason" => reason.to_string())
             .increment(closed.len() as u64);
         if let Some(gate) = self.gate() {
             gate.ended(&closed).await;

@@ -5,6 +5,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{
     Change, NewOrder, Order, OrderId, OrderState, REFUND_REASON, RefundedUnits,
 };
+use crate::metric;
 
 const ATTEMPTS_MAX: u32 = 5;
 
@@ -44,8 +45,7 @@ impl App {
             else {
                 return Ok(None);
             };
-            metrics::counter!("flashlock_orders_closed_total", "reason" => REFUND_REASON)
-                .increment(1);
+            metrics::counter!(metric::ORDERS_CLOSED, "reason" => REFUND_REASON).increment(1);
             if let Some(gate) = sale.gate() {
                 let mut released = NewOrder::from(&closed);
                 if units == RefundedUnits::WriteOff {

@@ -11,6 +11,7 @@ use crate::app::waiting::line::{Entry, Line, LockTurns, workers};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON};
+use crate::metric;
 use crate::store::{Store, Tickets};
 use crate::strategy::{Applied, Family, Strategy};
 
@@ -73,7 +74,7 @@ impl StockWriter {
     async fn pay_batch(self: Arc<Self>, payments: Vec<(Order, Payment)>) -> Applied {
         let decided = self.apply(&Change::Pay(&payments)).await?;
         let closed = decided.iter().flatten().filter(|order| !order.is_live());
-        metrics::counter!("flashlock_orders_closed_total", "reason" => SOLD_OUT_REASON)
+        metrics::counter!(metric::ORDERS_CLOSED, "reason" => SOLD_OUT_REASON)
             .increment(closed.count() as u64);
         Ok(decided)
     }

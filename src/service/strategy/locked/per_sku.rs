@@ -10,6 +10,7 @@ use super::{Held, Lock, fence_and_read};
 use crate::domain::activity::{Activity, Guard, LockTerms, Sku, sku_lock_id};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
+use crate::metric;
 use crate::store::{FencedRows, Store};
 use crate::strategy::Applied;
 
@@ -27,7 +28,7 @@ pub(super) async fn apply(
     let mut locks = Locks::default();
     let requested_at = Instant::now();
     let acquired = locks.acquire(source, activity, change).await;
-    histogram!("flashlock_lock_wait_seconds", &labels).record(requested_at.elapsed());
+    histogram!(metric::LOCK_WAIT_SECONDS, &labels).record(requested_at.elapsed());
     if let Err(refusal) = acquired.and_then(|()| store.claim_tickets()) {
         locks.release_all().await;
         return Err(refusal);
@@ -38,7 +39,7 @@ pub(super) async fn apply(
         Guard::Fence => locks.write_fenced(store, activity, change).await,
         Guard::None | Guard::Lease => locks.write_unfenced(store, activity, change).await,
     };
-    histogram!("flashlock_lock_hold_seconds", &labels).record(acquired_at.elapsed());
+    histogram!(metric::LOCK_HOLD_SECONDS, &labels).record(acquired_at.elapsed());
     locks.release_all().await;
     result
 }

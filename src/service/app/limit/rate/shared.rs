@@ -12,6 +12,7 @@ use crate::app::timer::Timer;
 use crate::domain::activity::Rate;
 use crate::domain::error::Refusal;
 use crate::gate::Redis;
+use crate::metric;
 
 const BATCH_SIZE: usize = 256;
 const WORKERS: usize = 2;
@@ -53,7 +54,7 @@ impl SharedBuckets {
             .map(|name| format!("{}{name}", self.key_prefix));
         let decision = self.requests.submit(keys.collect()).await.ok();
         if decision.is_none() {
-            metrics::counter!("flashlock_rate_limit_fallbacks_total").increment(1);
+            metrics::counter!(metric::RATE_LIMIT_FALLBACKS).increment(1);
         }
         decision
     }
