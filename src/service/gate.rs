@@ -36,6 +36,7 @@ use uuid::Uuid;
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
+use crate::store::READER_VERSION;
 pub use connection::{Redis, Server};
 pub(crate) use patience::with_patience;
 pub(crate) use queue::{Delivery, Queue, Totals};
@@ -58,7 +59,8 @@ const QUEUE_STATE: &str = "queue-state";
 /// One copy of the admit script per shard, each with its own hash. A copy is loaded only after its
 /// shard is reconciled, so `NOSCRIPT` reveals a restart or failover before stale counts are used.
 static ADMIT_SCRIPTS: LazyLock<Vec<Script>> = LazyLock::new(|| {
-    let source = include_str!("lua/admit.lua");
+    let source =
+        include_str!("lua/admit.lua").replace("@READER_VERSION@", &READER_VERSION.to_string());
     (0..SHARDS)
         .map(|shard| Script::new(&source.replace("@SHARD@", &shard.to_string())))
         .collect()

@@ -34,7 +34,6 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Order};
 pub use crate::domain::strategy::{
     Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
-    StrategyKindIter,
 };
 use crate::gate::Admit;
 use crate::store::Store;
@@ -105,7 +104,18 @@ impl StrategyKind {
         match self {
             Self::RedisLua => Some(&redis_lua::Lua),
             Self::RedisWatch => Some(&redis_watch::Watch),
-            _ => None,
+            Self::DbConditionalUpdate
+            | Self::DbForUpdate
+            | Self::DbVersion
+            | Self::DbAdvisory
+            | Self::DbBuckets
+            | Self::RedisSetNx
+            | Self::Redlock
+            | Self::Rslock
+            | Self::Zookeeper
+            | Self::Etcd
+            | Self::DbUniqueInsert
+            | Self::NoLock => None,
         }
     }
 }

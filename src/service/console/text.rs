@@ -61,3 +61,81 @@ fn to_json(sources: &[&str]) -> String {
         .collect();
     serde_json::json!(messages).to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use strum::IntoEnumIterator;
+    use utoipa::PartialSchema;
+
+    use super::*;
+    use crate::domain::activity::Activity;
+    use crate::domain::strategy::StrategyKind;
+
+    #[track_caller]
+    fn assert_defines(file: &str, source: &str, key: &str) {
+        assert!(
+            source.contains(&format!("\n{key} = ")),
+            "text/{file} lacks {key}"
+        );
+    }
+
+    #[test]
+    fn every_strategy_is_described_in_both_languages() {
+        for strategy in StrategyKind::iter() {
+            let use_case = format!("use-case-{strategy}");
+            assert_defines("en/use-cases.ftl", USE_CASES.en, &use_case);
+            assert_defines("zh/use-cases.ftl", USE_CASES.zh, &use_case);
+            assert_defines("zh/api.ftl", API_ZH, &format!("api-method-{strategy}"));
+            assert_defines("zh/api.ftl", API_ZH, &format!("api-failure-{strategy}"));
+        }
+    }
+
+    /// Returns the JSON paths of the settings in `schema`, such as `lock.ttl_ms`.
+    fn setting_paths(schema: &Value, components: &Value, path: &str) -> Vec<String> {
+        if let Some(reference) = schema["$ref"].as_str() {
+            let name = reference.trim_start_matches("#/components/schemas/");
+            return setting_paths(&components[name], components, path);
+        }
+        if let Some(alternatives) = schema["oneOf"].as_array() {
+            let value = alternatives.iter().find(|it| it["type"] != "null").unwrap();
+            return setting_paths(value, components, path);
+        }
+        let Some(properties) = schema["properties"].as_object() else {
+            return vec![path.trim_start_matches('.').to_string()];
+        };
+        properties
+            .iter()
+            .flat_map(|(name, schema)| setting_paths(schema, components, &format!("{path}.{name}")))
+            .collect()
+    }
+
+    #[test]
+    fn every_setting_has_a_control_with_a_label_in_both_languages() {
+        /// These have no control, or one of their own kind.
+        const SPECIAL: [&str; 3] = ["id", "strategy", "skus"];
+        let form = include_str!("assets/create.js");
+
+        let mut components = Vec::new();
+        <Activity as utoipa::ToSchema>::schemas(&mut components);
+        let components = json!(BTreeMap::from_iter(components));
+        let mut paths = setting_paths(&json!(Activity::schema()), &components, "");
+        paths.retain(|path| !SPECIAL.contains(&path.as_str()));
+        assert!(paths.contains(&"lock.ttl_ms".to_string()), "{paths:?}");
+
+        for path in paths {
+            // One control has both parts of a token bucket.
+            let control = path
+                .trim_end_matches(".rate_per_s")
+                .trim_end_matches(".burst");
+            assert!(
+                form.contains(&format!("(\"{control}\"")),
+                "assets/create.js lacks {control}"
+            );
+
+            let label = path.replace(['.', '_'], "-");
+            assert_defines("en/console.ftl", CONSOLE.en, &label);
+            assert_defines("zh/console.ftl", CONSOLE.zh, &label);
+        }
+    }
+}

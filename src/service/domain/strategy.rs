@@ -4,10 +4,11 @@
 mod specs;
 
 use serde::{Deserialize, Serialize};
+use strum::{IntoEnumIterator, VariantArray};
 
 /// The concurrency control that protects an activity's stock.
-// Reports list the strategies in this order, and use the first as their baseline. Every lock protects the critical
-// section in src/service/strategy/locked.rs. Doc comments on the variants would appear in `--help`.
+// Every lock protects the critical section in
+// src/service/strategy/locked.rs. Doc comments on the variants would appear in `--help`.
 #[derive(
     Debug,
     Clone,
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
     utoipa::ToSchema,
 )]
 #[serde(rename_all = "kebab-case")]
-#[derive(strum::Display, strum::EnumIter, strum::EnumString, strum::IntoStaticStr)]
+#[derive(strum::Display, strum::VariantArray, strum::EnumString, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum StrategyKind {
     DbConditionalUpdate, // src/service/strategy/db_conditional_update.rs
@@ -43,6 +44,9 @@ pub enum StrategyKind {
 /// The properties of a strategy.
 #[derive(Debug, Clone, Copy)]
 pub struct Spec {
+    /// Reports and the API list the strategies by ascending rank, and the first is a report's
+    /// baseline. Ranks are not stored, and leave gaps for new strategies.
+    pub rank: u16,
     pub family: Family,
     /// The server that the strategy needs in addition to the database.
     pub server: Option<Server>,
@@ -111,7 +115,7 @@ pub enum Fencing {
 }
 
 /// An option that only some strategies support.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumIter)]
 pub enum Feature {
     /// The setting `booking: async`.
     AsyncBooking,
@@ -161,6 +165,17 @@ impl Server {
     }
 }
 
+/// Iterates by [`Spec::rank`].
+impl IntoEnumIterator for StrategyKind {
+    type Iterator = std::vec::IntoIter<Self>;
+
+    fn iter() -> Self::Iterator {
+        let mut strategies = Self::VARIANTS.to_vec();
+        strategies.sort_by_key(|strategy| strategy.spec().rank);
+        strategies.into_iter()
+    }
+}
+
 impl StrategyKind {
     /// Describes the strategy in words.
     pub fn profile(self) -> Profile {
@@ -195,5 +210,18 @@ impl StrategyKind {
         include_str!("strategy/evidence.txt")
             .lines()
             .filter(move |name| name.split('.').nth(1) == Some(self.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_strategies_have_the_same_rank() {
+        let ranked = Vec::from_iter(StrategyKind::iter());
+        for pair in ranked.windows(2) {
+            assert!(pair[0].spec().rank < pair[1].spec().rank, "{pair:?}");
+        }
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct StrategyStatus {
 }
 
 /// A setting that only some strategies or configurations allow. The list may grow.
-#[derive(Debug, Clone, Copy, Serialize, strum::EnumIter, utoipa::ToSchema)]
+#[derive(Debug, Clone, Copy, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "kebab-case")]
 enum StrategyOption {
     AsyncBooking,
@@ -42,17 +42,17 @@ enum StrategyOption {
 }
 
 impl StrategyOption {
-    fn is_allowed(self, kind: StrategyKind, servers: &Servers) -> bool {
-        let spec = kind.spec();
-        match self {
-            Self::AsyncBooking => spec.supports(Feature::AsyncBooking),
-            Self::LockSettings => spec.supports(Feature::LockSettings),
-            Self::NoGuard => spec.supports(Feature::LockSettings) && servers.allow_control,
-            Self::SkuLocks => spec.supports(Feature::SkuLocks),
-            Self::Gate => spec.supports(Feature::Gate) && servers.redis.is_some(),
-            Self::Buckets => spec.supports(Feature::Buckets),
-            Self::DeductOnPayment => spec.supports(Feature::DeductOnPayment),
-            Self::SharedRateLimits => servers.redis.is_some(),
+    /// Returns the options that `feature` gives a strategy in this process.
+    fn of(feature: Feature, servers: &Servers) -> &'static [Self] {
+        match feature {
+            Feature::AsyncBooking => &[Self::AsyncBooking],
+            Feature::LockSettings if servers.allow_control => &[Self::LockSettings, Self::NoGuard],
+            Feature::LockSettings => &[Self::LockSettings],
+            Feature::SkuLocks => &[Self::SkuLocks],
+            Feature::Gate if servers.redis.is_some() => &[Self::Gate],
+            Feature::Buckets => &[Self::Buckets],
+            Feature::DeductOnPayment => &[Self::DeductOnPayment],
+            Feature::Gate | Feature::Sqlite => &[],
         }
     }
 }
@@ -79,8 +79,17 @@ fn status(app: &App, kind: StrategyKind) -> StrategyStatus {
         shown_by: kind.evidence().map(String::from).collect(),
         available: missing.is_none(),
         missing,
-        options: StrategyOption::iter()
-            .filter(|option| option.is_allowed(kind, &app.servers))
-            .collect(),
+        options: options(kind, &app.servers),
     }
+}
+
+fn options(kind: StrategyKind, servers: &Servers) -> Vec<StrategyOption> {
+    let mut options = Vec::new();
+    for feature in Feature::iter().filter(|feature| kind.spec().supports(*feature)) {
+        options.extend(StrategyOption::of(feature, servers));
+    }
+    if servers.redis.is_some() {
+        options.push(StrategyOption::SharedRateLimits);
+    }
+    options
 }

@@ -20,14 +20,15 @@ use crate::domain::strategy::StrategyKind;
 /// The newest stored format that this binary understands. The schema and each activity record the
 /// lowest reader version that may use them.
 ///
-/// A release that raises it must also change the admit script's text, because older processes load
-/// that script without reconciling newer gates.
+/// It is part of the admit script's text, because an older process loads that script without
+/// reconciling newer gates.
 pub(crate) const READER_VERSION: i64 = 4;
+const FIRST_READER_VERSION: i64 = 1;
 /// An older reconciler would not count the queue, and so would offer its units again.
 pub(super) const QUEUE_READER_VERSION: i64 = 2;
 /// Older versions allow only ASCII letters, digits and `-_.:@` in a SKU.
 const ANY_SKU_READER_VERSION: i64 = 2;
-/// This version introduced `lock.scope`, `rate_limits`, `gate`, `buckets` and `deduct`.
+/// An older process knows none of `lock.scope`, `rate_limits`, `gate`, `buckets` and `deduct`.
 const DESIGNS_READER_VERSION: i64 = 3;
 /// An older process would use the keys and locks without their suffix.
 const KEY_SUFFIX_READER_VERSION: i64 = 4;
@@ -101,30 +102,72 @@ impl Settings {
     /// it. At its default, the setting must be left out of the JSON, so that older processes can
     /// still serve the activity.
     pub(super) fn min_reader_version(&self) -> i64 {
+        // There is no `..`, so that a new setting has to be considered here.
+        let Self {
+            id: _,
+            strategy,
+            guard: _,
+            lock,
+            skus,
+            opens_at: _,
+            closes_at: _,
+            pay_window_s: _,
+            units_per_user_max: _,
+            batch_max: _,
+            booking,
+            limits: _,
+            rate_limits,
+            gate,
+            buckets,
+            deduct,
+            key_suffix,
+        } = self;
+        let has_sku_locks = lock.as_ref().is_some_and(|lock| !is_default(&lock.scope));
+
+        [
+            (*booking == Booking::Async, QUEUE_READER_VERSION),
+            (
+                !skus.iter().all(InitialStock::has_plain_sku),
+                ANY_SKU_READER_VERSION,
+            ),
+            (has_sku_locks, DESIGNS_READER_VERSION),
+            (rate_limits.is_some(), DESIGNS_READER_VERSION),
+            (gate.is_some(), DESIGNS_READER_VERSION),
+            (buckets.is_some(), DESIGNS_READER_VERSION),
+            (!is_default(deduct), DESIGNS_READER_VERSION),
+            (!key_suffix.is_empty(), KEY_SUFFIX_READER_VERSION),
+        ]
+        .into_iter()
+        .filter_map(|(is_used, version)| is_used.then_some(version))
+        .fold(reader_version_of(*strategy), i64::max)
+    }
+}
+
+impl InitialStock {
+    fn has_plain_sku(&self) -> bool {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
-        if !self.key_suffix.is_empty() {
-            KEY_SUFFIX_READER_VERSION
-        } else if self
-            .lock
-            .as_ref()
-            .is_some_and(|lock| !is_default(&lock.scope))
-            || self.rate_limits.is_some()
-            || self.gate.is_some()
-            || self.buckets.is_some()
-            || !is_default(&self.deduct)
-        {
-            DESIGNS_READER_VERSION
-        } else if !self
-            .skus
-            .iter()
-            .all(|stock| stock.sku.as_ref().chars().all(is_plain))
-        {
-            ANY_SKU_READER_VERSION
-        } else if self.booking == Booking::Async {
-            QUEUE_READER_VERSION
-        } else {
-            1
-        }
+        self.sku.as_ref().chars().all(is_plain)
+    }
+}
+
+/// Returns the lowest reader version that knows `strategy`. A new strategy raises
+/// [`READER_VERSION`], so that older processes leave its activities to others.
+fn reader_version_of(strategy: StrategyKind) -> i64 {
+    match strategy {
+        StrategyKind::DbConditionalUpdate
+        | StrategyKind::DbForUpdate
+        | StrategyKind::DbVersion
+        | StrategyKind::DbAdvisory
+        | StrategyKind::RedisLua
+        | StrategyKind::RedisWatch
+        | StrategyKind::RedisSetNx
+        | StrategyKind::Redlock
+        | StrategyKind::Rslock
+        | StrategyKind::Zookeeper
+        | StrategyKind::Etcd
+        | StrategyKind::DbUniqueInsert
+        | StrategyKind::NoLock => FIRST_READER_VERSION,
+        StrategyKind::DbBuckets => DESIGNS_READER_VERSION,
     }
 }
 
@@ -141,11 +184,31 @@ pub(super) fn check_reader_version(row: &AnyRow) -> Result<(), Refusal> {
 
 impl From<Activity> for Settings {
     fn from(activity: Activity) -> Self {
+        // There is no `..`, so that a new setting cannot be left unstored.
+        let Activity {
+            id,
+            strategy,
+            guard,
+            lock,
+            skus,
+            opens_at,
+            closes_at,
+            pay_window_s,
+            units_per_user_max,
+            batch_max,
+            booking,
+            limits,
+            rate_limits,
+            gate,
+            buckets,
+            deduct,
+            key_suffix,
+        } = activity;
         Self {
-            id: activity.id,
-            strategy: activity.strategy,
-            guard: activity.guard,
-            lock: activity.lock.map(
+            id,
+            strategy,
+            guard,
+            lock: lock.map(
                 |LockTerms {
                      ttl_ms,
                      wait_ms,
@@ -158,27 +221,26 @@ impl From<Activity> for Settings {
                     scope,
                 },
             ),
-            skus: activity
-                .skus
+            skus: skus
                 .into_iter()
                 .map(|SkuStock { sku, stock }| InitialStock { sku, stock })
                 .collect(),
-            opens_at: activity.opens_at,
-            closes_at: activity.closes_at,
-            pay_window_s: activity.pay_window_s,
-            units_per_user_max: activity.units_per_user_max,
-            batch_max: activity.batch_max,
-            booking: activity.booking,
-            limits: activity.limits,
-            rate_limits: activity.rate_limits.map(|limits| RateSettings {
+            opens_at,
+            closes_at,
+            pay_window_s,
+            units_per_user_max,
+            batch_max,
+            booking,
+            limits,
+            rate_limits: rate_limits.map(|limits| RateSettings {
                 per_user: limits.per_user.map(Into::into),
                 per_sku: limits.per_sku.map(Into::into),
                 shared: limits.shared,
             }),
-            gate: activity.gate,
-            buckets: activity.buckets,
-            deduct: activity.deduct,
-            key_suffix: activity.key_suffix,
+            gate,
+            buckets,
+            deduct,
+            key_suffix,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use jiff::{SignedDuration, Timestamp};
 use strum::IntoEnumIterator;
 
-use super::{Activity, Booking, Deduct, LockScope, Sku, is_units, require};
+use super::{Activity, Booking, Deduct, LockScope, LockTerms, Sku, SkuStock, is_units, require};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, Feature, StrategyKind};
 
@@ -26,95 +26,76 @@ impl Activity {
         if self.strategy.spec().supports(Feature::Buckets) {
             self.buckets.get_or_insert(BUCKETS_DEFAULT);
         }
-        self.check_stock()?;
-        self.check_features()?;
-        self.check_settings()?;
+        self.check()?;
         Ok(self)
     }
 
-    fn check_stock(&self) -> Result<(), Refusal> {
-        let distinct: HashSet<&Sku> = self.skus.iter().map(|line| &line.sku).collect();
-        require(
-            (1..=100).contains(&self.skus.len()),
-            "/skus",
-            "must have 1 to 100 entries",
-        )?;
-        require(
-            distinct.len() == self.skus.len(),
-            "/skus",
-            "must not repeat a SKU",
-        )?;
-        for (index, line) in self.skus.iter().enumerate() {
-            let pointer = format!("/skus/{index}/stock");
-            require(is_units(line.stock), &pointer, "must be 1 to 100,000,000")?;
-        }
-        Ok(())
-    }
+    fn check(&self) -> Result<(), Refusal> {
+        // There is no `..`, so that a new setting has to be considered here.
+        let Self {
+            id: _,
+            strategy: _,
+            guard,
+            lock,
+            skus,
+            opens_at,
+            closes_at,
+            pay_window_s,
+            units_per_user_max,
+            batch_max,
+            booking,
+            limits: _,
+            rate_limits: _,
+            gate,
+            buckets,
+            deduct,
+            key_suffix: _,
+        } = self;
+        check_stock(skus)?;
 
-    fn check_settings(&self) -> Result<(), Refusal> {
+        if self.lock_scope() == LockScope::Sku {
+            self.require_feature(Feature::SkuLocks, "/lock/scope", "lock.scope sku")?;
+        }
+        if *booking == Booking::Async {
+            self.require_feature(Feature::AsyncBooking, "/booking", "booking async")?;
+        }
+        if guard.is_some() || lock.is_some() {
+            let pointer = guard.map_or("/lock", |_| "/guard");
+            self.require_feature(Feature::LockSettings, pointer, "guard or lock")?;
+        }
+        if gate.is_some() {
+            self.require_feature(Feature::Gate, "/gate", "gate")?;
+        }
+        if buckets.is_some() {
+            self.require_feature(Feature::Buckets, "/buckets", "buckets")?;
+        }
+        if *deduct == Deduct::OnPayment {
+            self.require_feature(Feature::DeductOnPayment, "/deduct", "deduct on-payment")?;
+        }
+
+        require(opens_at < closes_at, "/closes_at", "must be after opens_at")?;
         require(
-            self.opens_at < self.closes_at,
-            "/closes_at",
-            "must be after opens_at",
-        )?;
-        require(
-            (1..=2_592_000).contains(&self.pay_window_s),
+            (1..=2_592_000).contains(pay_window_s),
             "/pay_window_s",
             "must be 1 to 2,592,000 (30 days)",
         )?;
         require(
-            is_units(self.units_per_user_max),
+            is_units(*units_per_user_max),
             "/units_per_user_max",
             "must be 1 to 100,000,000",
         )?;
         require(
-            (1..=256).contains(&self.batch_max),
+            (1..=256).contains(batch_max),
             "/batch_max",
             "must be 1 to 256",
         )?;
-
         require(
-            self.buckets
-                .is_none_or(|buckets| (2..=64).contains(&buckets)),
+            buckets.is_none_or(|buckets| (2..=64).contains(&buckets)),
             "/buckets",
             "must be 2 to 64",
         )?;
         self.effective_rate_limits().check()?;
-
-        let lock = self.lock.unwrap_or_default();
-        require(
-            (100..=600_000).contains(&lock.ttl_ms),
-            "/lock/ttl_ms",
-            "must be 100 to 600,000",
-        )?;
-        require(
-            (0..=30_000).contains(&lock.wait_ms),
-            "/lock/wait_ms",
-            "must be 0 to 30,000",
-        )
-    }
-
-    fn check_features(&self) -> Result<(), Refusal> {
-        if self.lock_scope() == LockScope::Sku {
-            self.require_feature(Feature::SkuLocks, "/lock/scope", "lock.scope sku")?;
-        }
-        if self.booking == Booking::Async {
-            self.require_feature(Feature::AsyncBooking, "/booking", "booking async")?;
-        }
-        if self.guard.is_some() || self.lock.is_some() {
-            let pointer = self.guard.map_or("/lock", |_| "/guard");
-            self.require_feature(Feature::LockSettings, pointer, "guard or lock")?;
-        }
-        if self.gate.is_some() {
-            self.require_feature(Feature::Gate, "/gate", "gate")?;
-        }
-        if self.buckets.is_some() {
-            self.require_feature(Feature::Buckets, "/buckets", "buckets")?;
-        }
-        if self.deduct == Deduct::OnPayment {
-            self.require_feature(Feature::DeductOnPayment, "/deduct", "deduct on-payment")?;
-        }
-        Ok(())
+        check_lock(lock.unwrap_or_default())
     }
 
     fn require_feature(
@@ -139,4 +120,42 @@ impl Activity {
             ),
         ))
     }
+}
+
+fn check_stock(skus: &[SkuStock]) -> Result<(), Refusal> {
+    let distinct: HashSet<&Sku> = skus.iter().map(|line| &line.sku).collect();
+    require(
+        (1..=100).contains(&skus.len()),
+        "/skus",
+        "must have 1 to 100 entries",
+    )?;
+    require(
+        distinct.len() == skus.len(),
+        "/skus",
+        "must not repeat a SKU",
+    )?;
+    for (index, line) in skus.iter().enumerate() {
+        let pointer = format!("/skus/{index}/stock");
+        require(is_units(line.stock), &pointer, "must be 1 to 100,000,000")?;
+    }
+    Ok(())
+}
+
+fn check_lock(lock: LockTerms) -> Result<(), Refusal> {
+    let LockTerms {
+        ttl_ms,
+        wait_ms,
+        watchdog: _,
+        scope: _,
+    } = lock;
+    require(
+        (100..=600_000).contains(&ttl_ms),
+        "/lock/ttl_ms",
+        "must be 100 to 600,000",
+    )?;
+    require(
+        (0..=30_000).contains(&wait_ms),
+        "/lock/wait_ms",
+        "must be 0 to 30,000",
+    )
 }
