@@ -19,15 +19,13 @@ pub use crate::redis_health::AllRedis;
 use crate::sink::DEFAULT_STREAM_MAX;
 use crate::strategy::Flaw;
 pub use crate::strategy::Servers;
-use crate::strategy::locked::seeded_bug::SeededBug;
 pub use proxy::DEFAULT_KEEP_ALIVE_S;
 pub(crate) use proxy::{BasePath, ProxyOptions};
+pub use removed::refuse_removed_variables;
 pub(crate) use secret::DatabaseUrlFile;
-pub(crate) use removed::refuse_removed_variables;
 pub use secret::parse;
-pub use secret::parse_from;
 
-pub(crate) const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
+pub const DEFAULT_DATABASE_URL: &str = "sqlite:flashlock.db";
 
 /// The service's configuration. Options marked with `hide_env_values` are secrets.
 #[derive(Debug, Clone, Args)]
@@ -170,15 +168,6 @@ pub struct Config {
     /// address.
     #[arg(help_heading = "Operation", long, env = "FLASHLOCK_ALLOW_CONTROL")]
     pub allow_control: bool,
-    /// Run with a seeded locking bug. Requires --allow-control.
-    #[arg(
-        long,
-        env = "FLASHLOCK_PLANT",
-        hide = true,
-        value_enum,
-        requires = "allow_control"
-    )]
-    pub plant: Option<SeededBug>,
     /// Append every lock event to this file, for checking mutual exclusion.
     #[arg(
         help_heading = "Operation",
@@ -222,7 +211,7 @@ pub struct Config {
     #[arg(long, env = "FLASHLOCK_LOCK_ADAPTER", hide = true)]
     pub lock_adapter: Option<String>,
 
-    /// Handle purchases with the design flaw behind an incident. Requires --allow-control.
+    /// Run with a seeded bug, such as the design flaw behind an incident. Requires --allow-control.
     #[arg(long, env = "FLASHLOCK_FLAW", hide = true, value_enum)]
     pub flaw: Option<Flaw>,
 

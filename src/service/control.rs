@@ -24,8 +24,30 @@ use crate::strategy::db_for_update::ForUpdate;
 use crate::strategy::redis_lua::Lua;
 use crate::strategy::{Applied, Flaw, Servers, Strategy, Substitute};
 
+impl Flaw {
+    /// Returns the handler of purchases that has this flaw, or `None` for a bug in locking.
+    pub(crate) fn handler(self) -> Option<Arc<dyn Substitute>> {
+        match self {
+            Self::ReleaseBeforeCommit | Self::ReadBeforeLock | Self::ConstantToken => None,
+            Self::CheckThenDecrement => Some(Arc::new(Handler::Counter(Decrement::TwoCommands))),
+            Self::TrustRedis => Some(Arc::new(Handler::Counter(Decrement::Script))),
+            Self::UnboundedWaiters => Some(Arc::new(Handler::ForUpdate)),
+            Self::ClientRetries => Some(Arc::new(Handler::OneVersionCheck)),
+            Self::LeakReservation => Some(Arc::new(Handler::LeakingGate)),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Handler {
+    Counter(Decrement),
+    ForUpdate,
+    OneVersionCheck,
+    LeakingGate,
+}
+
 #[async_trait]
-impl Substitute for Flaw {
+impl Substitute for Handler {
     async fn book(
         &self,
         store: &Store,
@@ -34,21 +56,20 @@ impl Substitute for Flaw {
         order: &Arc<NewOrder>,
     ) -> Applied {
         let change = Change::Book(from_ref(order));
-        let decrement = match self {
-            Self::UnboundedWaiters => return ForUpdate.apply(store, activity, &change).await,
-            Self::ClientRetries => return version_retry::book(store, activity, &change).await,
-            Self::LeakReservation => {
-                reserve_under_new_id(servers, activity, order).await?;
-                return ConditionalUpdate.apply(store, activity, &change).await;
+        match *self {
+            Self::Counter(decrement) => {
+                let redis = servers.redis(activity.strategy)?;
+                Counter { redis, decrement }
+                    .book(store, activity, order)
+                    .await
             }
-            Self::CheckThenDecrement => Decrement::TwoCommands,
-            Self::TrustRedis => Decrement::Script,
-        };
-        let counter = Counter {
-            redis: servers.redis(activity.strategy)?,
-            decrement,
-        };
-        counter.book(store, activity, order).await
+            Self::ForUpdate => ForUpdate.apply(store, activity, &change).await,
+            Self::OneVersionCheck => version_retry::book(store, activity, &change).await,
+            Self::LeakingGate => {
+                reserve_under_new_id(servers, activity, order).await?;
+                ConditionalUpdate.apply(store, activity, &change).await
+            }
+        }
     }
 }
 

@@ -41,11 +41,8 @@ pub async fn run(
         Role::Api(_) => config.check()?,
         Role::Worker => config.check_worker()?,
     }
-    if let Some(bug) = instruments.seeded_bug {
-        tracing::warn!(?bug, "running with a seeded locking bug");
-    }
     if let Some(flaw) = config.flaw {
-        tracing::warn!(%flaw, "handling purchases with a deliberate design flaw");
+        tracing::warn!(%flaw, "running with a deliberate flaw");
     }
 
     // The monitor warns too, but only starts after the migrations, which may fail on such a database.

@@ -15,6 +15,7 @@ mod db_buckets;
 pub mod db_conditional_update;
 pub mod db_for_update;
 pub mod db_version;
+mod flaw;
 mod instruments;
 pub mod locked;
 pub mod no_lock;
@@ -37,8 +38,8 @@ pub use crate::domain::strategy::{
 };
 use crate::gate::Admit;
 use crate::store::Store;
-pub use instruments::Flaw;
-pub(crate) use instruments::Instruments;
+pub use flaw::Flaw;
+pub use instruments::Instruments;
 pub use servers::Servers;
 pub use substitute::Substitute;
 

@@ -23,7 +23,7 @@ use crate::sink::{Amqp, Kafka, RedisStream, STREAM, Webhook};
 use crate::store::{Connector, Dialect};
 use crate::strategy::locked::journal::LockJournal;
 use crate::strategy::rslock::Rslock;
-use crate::strategy::{Instruments, Servers};
+use crate::strategy::{Flaw, Instruments, Servers};
 use crate::tls;
 
 const LOCK_PREFIX: &str = "flashlock:lock:";
@@ -209,17 +209,18 @@ impl Config {
     /// Returns the test hooks that the options enable, except for the lock adapter. Opens the lock
     /// journal.
     pub fn instruments(&self) -> Result<Instruments, String> {
-        let seeded_bug = self.plant;
+        let substitute = self.flaw.and_then(Flaw::handler);
+        let lock_bug = self.flaw.filter(|_| substitute.is_none());
         let journal = self.lock_journal.as_ref().map(|path| {
             LockJournal::open(path)
-                .map(|journal| journal.with_bug(seeded_bug))
+                .map(|journal| journal.with_bug(lock_bug))
                 .map_err(|error| format!("{}: {error}", path.display()))
         });
         Ok(Instruments {
-            seeded_bug,
+            lock_bug,
             journal: journal.transpose()?,
             lock: None,
-            substitute: self.flaw.map(|flaw| std::sync::Arc::new(flaw) as _),
+            substitute,
         })
     }
 }

@@ -39,8 +39,8 @@ impl Config {
 
     /// The argument parser cannot check this: it counts `FLASHLOCK_ALLOW_CONTROL=false` as present.
     fn check_unsafe_variants(&self) -> Result<(), &'static str> {
-        if (self.flaw.is_some() || self.plant.is_some()) && !self.allow_control {
-            return Err("--flaw and --plant can oversell, and need the option --allow-control");
+        if self.flaw.is_some() && !self.allow_control {
+            return Err("--flaw can oversell, and needs the option --allow-control");
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ pub(super) struct Counter {
     pub decrement: Decrement,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(super) enum Decrement {
     TwoCommands,
     Script,

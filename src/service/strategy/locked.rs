@@ -7,7 +7,7 @@ mod client;
 pub mod journal;
 mod per_sku;
 pub mod record;
-pub mod seeded_bug;
+pub(super) mod seeded_bug;
 
 use std::borrow::Cow;
 use std::fmt::Debug;

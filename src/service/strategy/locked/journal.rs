@@ -14,10 +14,10 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::record::{LockStep, Step};
-use super::seeded_bug::{self, SeededBug};
-use super::{Held, Lock};
+use super::{Held, Lock, seeded_bug};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
+use crate::strategy::Flaw;
 
 /// Even with a shorter wait, a lock makes one request, which may take this long.
 const WAIT_MIN: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ const WAIT_MIN: Duration = Duration::from_secs(1);
 pub struct LockJournal {
     file: Arc<File>,
     process_id: String,
-    seeded_bug: Option<SeededBug>,
+    seeded_bug: Option<Flaw>,
 }
 
 impl LockJournal {
@@ -57,7 +57,7 @@ impl LockJournal {
     }
 
     /// Records the tokens that holders use with `seeded_bug`, instead of those that were issued.
-    pub(crate) fn with_bug(self, seeded_bug: Option<SeededBug>) -> Self {
+    pub(crate) fn with_bug(self, seeded_bug: Option<Flaw>) -> Self {
         Self { seeded_bug, ..self }
     }
 

@@ -7,24 +7,13 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::store::Store;
-use crate::strategy::{Applied, Strategy};
-
-/// A seeded bug.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum SeededBug {
-    /// The lock is released before the transaction commits.
-    ReleaseBeforeCommit,
-    /// The stock is read before the lock is acquired.
-    ReadBeforeLock,
-    /// Every holder uses the same fencing token.
-    ConstantToken,
-}
+use crate::strategy::{Applied, Flaw, Strategy};
 
 /// The locked critical section with one bug in it.
 #[derive(Debug)]
 pub(crate) struct WithBug<L> {
     pub lock: L,
-    pub bug: SeededBug,
+    pub bug: Flaw,
 }
 
 /// What the critical section believes that it holds.
@@ -38,7 +27,7 @@ struct ApparentLock {
 impl<L: Lock> Strategy for WithBug<L> {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let mut stale_counts = None;
-        if self.bug == SeededBug::ReadBeforeLock {
+        if self.bug == Flaw::ReadBeforeLock {
             stale_counts = Some(store.stock(activity.id).await?.skus);
         }
 
@@ -47,7 +36,7 @@ impl<L: Lock> Strategy for WithBug<L> {
             token: token(Some(self.bug), real.token()),
             real: Some(real),
         };
-        if self.bug == SeededBug::ReleaseBeforeCommit {
+        if self.bug == Flaw::ReleaseBeforeCommit {
             lock.release_real().await;
         }
 
@@ -63,8 +52,8 @@ impl<L: Lock> Strategy for WithBug<L> {
 }
 
 /// Returns the token that a holder with `bug` uses in place of the one that was issued.
-pub(super) fn token(bug: Option<SeededBug>, issued: Option<i64>) -> Option<i64> {
-    if bug == Some(SeededBug::ConstantToken) {
+pub(super) fn token(bug: Option<Flaw>, issued: Option<i64>) -> Option<i64> {
+    if bug == Some(Flaw::ConstantToken) {
         Some(1)
     } else {
         issued
