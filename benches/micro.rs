@@ -15,7 +15,7 @@ use flashlock_service::domain::order::OrderId;
 use flashlock_service::store::Store;
 use flashlock_trial::check::CHECKS;
 use flashlock_trial::history::History;
-use flashlock_trial::journal::{Answer, Call, Event, What};
+use flashlock_trial::journal::{Answer, Call, Event, EventKind};
 use flashlock_trial::plan::Trial;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
@@ -38,7 +38,7 @@ fn journal() -> Vec<Event> {
             answer,
             order,
         };
-        Event(n + 1, "buyer".into(), What::Call(call))
+        Event(n + 1, "buyer".into(), EventKind::Call(call))
     };
 
     let order = |n: u64| {
@@ -48,7 +48,7 @@ fn journal() -> Vec<Event> {
         Event(
             EVENTS,
             "postgres".into(),
-            What::Order {
+            EventKind::Order {
                 id,
                 user,
                 state,
@@ -59,7 +59,7 @@ fn journal() -> Vec<Event> {
         )
     };
 
-    let stock = What::Stock {
+    let stock = EventKind::Stock {
         total: UNITS as i64,
         available: 0,
     };
@@ -67,7 +67,7 @@ fn journal() -> Vec<Event> {
         .map(call)
         .chain((0..UNITS).map(order))
         .collect();
-    events.extend([stock, What::End].map(|what| Event(EVENTS, "postgres".into(), what)));
+    events.extend([stock, EventKind::End].map(|what| Event(EVENTS, "postgres".into(), what)));
     events
 }
 

@@ -12,7 +12,7 @@ use flashlock_lab::server::zookeeper::ZOOKEEPER;
 use flashlock_lab::{Lab, Node, Variable};
 use flashlock_service::gate::shard;
 use flashlock_service::strategy::{Renewal, StrategyKind};
-use flashlock_trial::journal::{Event, Step, What};
+use flashlock_trial::journal::{Event, EventKind, Step};
 use futures::future::{join_all, try_join_all};
 use serde_json::json;
 
@@ -153,7 +153,7 @@ fn last_step(service: &Node) -> Option<Step> {
     let mut steps =
         journal.lines().map(
             |line| match serde_json::from_str(line).expect("a whole line") {
-                Event(_, _, What::Lock(lock)) => lock.step,
+                Event(_, _, EventKind::Lock(lock)) => lock.step,
                 event => panic!("{event:?}"),
             },
         );

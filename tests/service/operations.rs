@@ -314,7 +314,10 @@ pub async fn check_unusual_skus(shop: &Shop, strategy: &str, booking: &str) {
 async fn any_printable_sku_can_be_sold() {
     everywhere(async |shop, strategy, _| {
         check_unusual_skus(shop, strategy, "sync").await;
-        if flashlock_trial::fault::GATES.contains(&strategy) {
+        if strategy
+            .parse()
+            .is_ok_and(flashlock_service::strategy::StrategyKind::has_gate)
+        {
             check_unusual_skus(shop, strategy, "async").await;
         }
     })
