@@ -157,6 +157,23 @@ fn every_option_strategy_and_problem_is_explained() {
 }
 
 #[test]
+fn the_manual_names_every_setting_of_an_activity() {
+    // The error about an unknown field lists the known ones.
+    let error =
+        serde_json::from_str::<flashlock_service::domain::activity::Activity>(r#"{"unknown": 0}"#)
+            .unwrap_err()
+            .to_string();
+    let (_, known) = error.split_once("expected one of").expect(&error);
+    let manual = read("docs/rest-api.md");
+    for setting in known.split('`').skip(1).step_by(2) {
+        assert!(
+            manual.contains(&format!("`{setting}`")) || manual.contains(&format!("\"{setting}\"")),
+            "docs/rest-api.md lacks {setting}"
+        );
+    }
+}
+
+#[test]
 fn the_head_of_a_script_names_its_keys() {
     for script in files("lua".as_ref(), ".lua") {
         let text = read(&script);

@@ -103,7 +103,7 @@ pub enum ActivityState {
 /// The effective phase of an activity, which follows from its state and the time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "UPPERCASE")]
-pub(crate) enum Phase {
+pub enum Phase {
     /// `opens_at` has not been reached.
     Scheduled,
     Open,
@@ -115,7 +115,7 @@ pub(crate) enum Phase {
 }
 
 impl Phase {
-    pub(crate) fn at(now: Timestamp, state: ActivityState, window: Range<Timestamp>) -> Self {
+    pub fn at(now: Timestamp, state: ActivityState, window: Range<Timestamp>) -> Self {
         match state {
             ActivityState::Closed => Self::Closed,
             _ if now >= window.end => Self::Ended,

@@ -34,7 +34,7 @@ impl FromRedisValue for Entries {
 
 /// The keys of one activity's queue. They are in the same hash slot as its gate.
 #[derive(Debug, Clone)]
-pub(crate) struct Queue {
+pub struct Queue {
     pub gate: Gate,
     pub stream: String,
     /// Finds a queued purchase by its id. It has the same format as [`Gate::holds`].
@@ -45,7 +45,7 @@ pub(crate) struct Queue {
 
 /// An entry that a consumer has to book and then acknowledge.
 #[derive(Debug, Clone)]
-pub(crate) struct Delivery {
+pub struct Delivery {
     pub entry: String,
     purchase: String,
     /// `None` if the entry is malformed.
@@ -54,7 +54,7 @@ pub(crate) struct Delivery {
 
 /// An atomic read of the stock counts and the queue. Its size does not depend on the backlog.
 #[derive(Debug)]
-pub(crate) struct Inspection {
+pub struct Inspection {
     pub counts: HashMap<String, i64>,
     pub totals: Totals,
     /// The number of entries that have not been delivered.
@@ -65,7 +65,7 @@ pub(crate) struct Inspection {
 
 /// Running totals of units by SKU.
 #[derive(Debug)]
-pub(crate) struct Totals(HashMap<String, i64>);
+pub struct Totals(HashMap<String, i64>);
 
 impl Totals {
     /// Returns the units of the entries that have not been delivered.
