@@ -12,7 +12,7 @@ use flashlock_lab::server::ServerKind;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::strategy::{Family, StrategyKind};
-use flashlock_trial::fault::{Cell, FaultPlan, Profile, is_standalone};
+use flashlock_trial::fault::{self, Cell, is_standalone};
 use flashlock_trial::incident::Incident;
 use flashlock_trial::installed::Selection;
 use flashlock_trial::plan::servers_of;
@@ -83,7 +83,7 @@ impl Menu {
             strategy.spec().family == Family::Lock
                 && servers_of(strategy).iter().chain([&&POSTGRES]).all(has)
         };
-        let mut cells = fault_plan(Vec::new()).cells();
+        let mut cells = Vec::from_iter(fault::matrix());
         cells.retain(|cell| {
             cell.strategy.parse().is_ok_and(is_installed_lock)
                 && cell.variant().is_none()
@@ -129,16 +129,6 @@ impl Menu {
             // An incident checks its own servers before it starts any.
             Job::Incident { .. } => Ok(()),
         }
-    }
-}
-
-/// Returns the plan of the named scenarios, or of all if there are no names.
-pub(super) fn fault_plan(only: Vec<String>) -> FaultPlan {
-    FaultPlan {
-        only,
-        strategies: Vec::new(),
-        profile: Profile::Full,
-        spare: false,
     }
 }
 

@@ -5,17 +5,19 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flashlock_analysis::report::excerpt::{self, Excerpt};
+use flashlock_lab::server::Product;
 use flashlock_lab::{Lab, LabError};
 use flashlock_service::domain::error::Refusal;
-use flashlock_trial::fault;
+use flashlock_trial::fault::{self, FaultPlan};
 use flashlock_trial::incident::{self, IncidentPlan};
+use flashlock_trial::plan::Conditions;
 use flashlock_trial::run_directory::{begin, describe};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::deployment::Deployment;
-use super::menu::{Job, JobKind, fault_plan};
+use super::menu::{Job, JobKind};
 use super::race::{self, Standings};
 
 #[derive(Clone)]
@@ -110,10 +112,18 @@ impl Runner {
                 Ok(Vec::new())
             }
             Job::Fault { scenarios } => {
-                let plan = fault_plan(scenarios);
+                let plan = FaultPlan::named(scenarios);
                 begin(out, &plan)?;
                 describe(out, &[]).await?;
-                fault::play(&Lab::new()?, &plan, out).await?;
+                let lab = Lab::new()?;
+                fault::run_cells(
+                    &lab,
+                    &plan.cells(),
+                    Product::Postgres,
+                    Conditions::default(),
+                    out,
+                )
+                .await?;
                 Ok(excerpt::of_faults(out)?)
             }
             Job::Incident { name } => {
