@@ -26,8 +26,9 @@ mod requirements;
 mod tests;
 
 use std::io;
+use std::path::Path;
 
-use flashlock_document::text::{Text, text};
+use flashlock_document::text::{Language, Text, text};
 use flashlock_document::{Outcome, format_number};
 use flashlock_lab::server::Product;
 use flashlock_service::domain::strategy::Server;
@@ -45,7 +46,7 @@ pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 pub use self::requirements::SaleRequirements;
 pub(crate) use self::requirements::Transactions;
 pub use self::requirements::{Loss, Requirements};
-use crate::run::{Row, Run, load_built_in};
+use crate::run::{Row, Run, load_built_in, load_run_or_report};
 
 /// A run's configurations, ranked for a set of requirements.
 #[derive(Debug, Serialize)]
@@ -141,6 +142,37 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
             .collect(),
         would_change_it: Vec::new(),
     }
+}
+
+/// Reads what `flashlock advise` works on. Without `run`, it takes the closest published one. Without a
+/// file of `requirements`, it prompts for them at a terminal, and otherwise takes those of the run.
+pub fn read_inputs(
+    run: Option<&Path>,
+    faults: Option<&Path>,
+    requirements: Option<&Path>,
+    language: Language,
+) -> io::Result<(Run, SaleRequirements)> {
+    // Both runs are read first, so that a wrong path does not waste the answers to the prompt.
+    let run = run.map(load_run_or_report).transpose()?;
+    let faults = faults.map(load_faults).transpose()?;
+    let requirements = SaleRequirements::read(requirements, language)?
+        .or_else(|| run.as_ref().map(SaleRequirements::of))
+        .unwrap_or_default();
+
+    let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
+    if let Some(other) = faults {
+        run.faults.extend(other.faults);
+    }
+    Ok((run, requirements))
+}
+
+fn load_faults(path: &Path) -> io::Result<Run> {
+    let run = load_run_or_report(path)?;
+    if run.faults.is_empty() {
+        let message = format!("--faults: {} has no fault scenario", path.display());
+        return Err(io::Error::other(message));
+    }
+    Ok(run)
 }
 
 /// Returns the published run that is most like the reader's deployment.
