@@ -8,9 +8,8 @@ use std::sync::Arc;
 use clap::builder::PossibleValuesParser;
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
-use flashlock_analysis::advise::{SaleRequirements, built_in_run};
+use flashlock_analysis::advise;
 use flashlock_analysis::report::{Limit, advice, compare};
-use flashlock_analysis::run::load_run_or_report;
 use flashlock_document::{Presentation, progress};
 use flashlock_lab::server;
 use flashlock_lab::server::named::ServerOptions;
@@ -356,22 +355,12 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             json,
             presentation,
         } => {
-            // Both runs are read first, so that a wrong path does not waste the answers to the prompt.
-            let run = run.as_deref().map(load_run_or_report).transpose()?;
-            let mut scenarios = Vec::new();
-            if let Some(path) = faults {
-                scenarios = load_run_or_report(&path)?.faults;
-                if scenarios.is_empty() {
-                    return Err(
-                        format!("--faults: {} has no fault scenario", path.display()).into(),
-                    );
-                }
-            }
-            let requirements = SaleRequirements::read(requirements.as_deref(), presentation.lang)?
-                .or_else(|| run.as_ref().map(SaleRequirements::of))
-                .unwrap_or_default();
-            let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
-            run.faults.extend(scenarios);
+            let (run, requirements) = advise::read_inputs(
+                run.as_deref(),
+                faults.as_deref(),
+                requirements.as_deref(),
+                presentation.lang,
+            )?;
             if json {
                 println!("{:#}", advice::json(&run, &requirements));
             } else {
