@@ -1,15 +1,18 @@
 //! `flashlock audit`: tests somebody's shop for oversells, through HTTP and proxies alone.
 //!
+//! [`run`] records an audit, [`Audit::load`] checks it, and [`report::present`] reports on it. This crate
+//! knows nothing of flashlock's own service, its locks or its trials.
+//!
 //! | Stage | Modules | Job |
 //! |---|---|---|
-//! | Start | [`mod@file`], [`testbed`] | Read the shop file, and start the servers, proxies and processes |
-//! | Learn | [`setup`], [`learn`] | Test the file, and find the positions at which a buyer can be held |
-//! | Walk | [`selection`], [`explorer`] | Take random steps, shrink a failure, and find the states in which actions can race |
-//! | Run | [`experiment`], [`schedule`], [`runner`], [`interpreter`] | Run the [`script`] of each trial, and write the [`history`] |
-//! | Check | [`invariant`], [`finding`], [`remedy`], [`results`] | Compute the verdicts from that history alone |
+//! | Start | `file`, `testbed` | Read the shop file, and start the servers, proxies and processes |
+//! | Learn | `setup`, `learn` | Test the file, and find the positions at which a buyer can be held |
+//! | Walk | `selection`, `explorer` | Take random steps, shrink a failure, and find the states in which actions can race |
+//! | Run | `experiment`, `schedule`, `runner`, `interpreter` | Run the `script` of each trial, and write the `history` |
+//! | Check | `invariant`, `finding`, `remedy`, `results` | Compute the verdicts from that history alone |
 //!
 //! The audit knows a shop only by its file, so it has its own testbed and history. To add an experiment,
-//! add an entry to the table in [`experiment`].
+//! add an entry to the table in `experiment`.
 
 mod broker;
 mod buyer;

@@ -1,4 +1,10 @@
-//! The content of a report, independent of language and output format.
+//! Turns the content of a report into terminal output, Markdown, HTML, SVG and JUnit XML.
+//!
+//! A command lays out its results as a [`Document`], whose tables hold translatable [`Text`].
+//! [`Presentation::present`] writes and prints it in one language, and [`progress`] reports on a run
+//! meanwhile.
+//!
+//! It knows no server, strategy or journal, and computes no result.
 
 pub mod citation;
 pub mod export;

@@ -4,6 +4,9 @@
 //! can use their default ports unless another program listens there on all addresses. The servers stop
 //! when the lab is dropped or this process exits. The lab requires Linux.
 //!
+//! Start at [`Lab`], which starts a [`Node`] of each kind in [`server`]. [`serve`] is `flashlock lab`. The lab
+//! knows the service only as one more program to start, and nothing of sales, verdicts or reports.
+//!
 //! | Modules | Job |
 //! |---|---|
 //! | `node`, `shell`, `mysql`, `process` | Start and query a server; pause, kill, restart and measure it with its descendants |
@@ -12,6 +15,8 @@
 //! | `proxy/recorder` | Shows every command to an observer, which can delay or fail it. `audit` uses it |
 //! | `distance`, `partition`, `clock.c` | Add network latency, partition a ZooKeeper or etcd cluster, and shift a process's clock |
 //! | `admission`, `directory` | Keep other local accounts away from the servers and their files |
+//! | `adapter` | Runs a lock library of any language as a child process |
+//! | `machine`, `usage`, `program` | Describe the machine and its load, and find the `flashlock` executable |
 //! | `port`, `version` | Replace the ports that are taken, and recognize servers that are too old |
 //! | `platform` | All code that is specific to Linux |
 

@@ -113,7 +113,8 @@
 //! Callers wait in a local FIFO queue, one per lock and Tokio runtime. Each queue is served by a
 //! *keeper*, a future that contacts the server for one caller at a time, renews the lease, and
 //! combines each release with the next acquisition. To support another server, implement
-//! [`Backend`](backend::Backend).
+//! [`Backend`](backend::Backend). The library knows nothing of sales, and depends on no other part of
+//! flashlock.
 
 #![warn(missing_debug_implementations)]
 

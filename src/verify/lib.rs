@@ -3,6 +3,9 @@
 //! The checks, the exploration and `--replay` share one language of sequences. Running a sequence records a
 //! history and decides nothing. Only the model gives verdicts, so `flashlock report` can check a run again.
 //!
+//! [`run`] records a verification, and [`report::present`] reports on it. This crate knows a library only
+//! through the adapter protocol, and nothing of comparisons or shops.
+//!
 //! | Stage | Modules | Job |
 //! |---|---|---|
 //! | Start | `plan`, `servers`, `testbed` | Start the backend's servers, and three adapter processes with their proxies. `builtin` is the adapter of our own locks |
@@ -10,7 +13,7 @@
 //! | Choose | `sequence`, `checks`, `trace`, `coverage`, `generator` | Define the scripted sequences, learn the library's commands, and derive the explored sequences |
 //! | Run | `schedule`, `lane`, `execution`, `recorder`, `history` | Run batches of sequences on several testbeds, and store their histories |
 //! | Check | `model`, `verdict`, `search` | Apply the rules of a leased lock to a history, build a failure's timeline, and shrink its sequence |
-//! | Sell | `faults`, `service_lock` | Runs fault scenarios of `bench` with the adapter in place of the service's lock |
+//! | Sell | `faults`, `service_lock` | Runs fault scenarios of `flashlock_trial` with the adapter in place of the service's lock |
 //! | Present | `record`, `results`, `report` | Write `verify.json`, compute the verdicts of a stored run, and lay them out |
 
 pub mod builtin;
