@@ -278,9 +278,10 @@ async fn run_last_stage(
     }
     if let Some((faults, local)) = faults.zip(deployment.local.as_ref()) {
         // Expiry trials and faults mostly wait, so they can run concurrently.
-        let faults = fault::play_on(
+        let cells = faults.cells();
+        let faults = fault::run_cells(
             &local.lab,
-            &faults,
+            &cells,
             options.product,
             options.fault_conditions(),
             out,

@@ -8,7 +8,7 @@ use flashlock_document::{Document, Panel, Plot, format_number};
 use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::CHECKS;
-use flashlock_trial::fault::{FaultPlan, Profile};
+use flashlock_trial::fault;
 use flashlock_trial::metrics;
 use strum::IntoEnumIterator;
 
@@ -45,13 +45,7 @@ fn every_id_has_a_message_that_matches_its_definition() {
         assert_eq!(by_id::metric(metric.name).to_string(), metric.head);
     }
 
-    let all_faults = FaultPlan {
-        only: Vec::new(),
-        strategies: Vec::new(),
-        profile: Profile::Full,
-        spare: false,
-    };
-    for scenario in all_faults.cells() {
+    for scenario in fault::matrix() {
         assert_ne!(
             by_id::fault(scenario.fault.name),
             scenario.fault.name.into()

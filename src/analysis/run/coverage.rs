@@ -6,7 +6,7 @@ use flashlock_lab::server::Database;
 use flashlock_platform::facts::Facts;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::fault::{Cell, Expect, FaultPlan, Profile, Setup};
+use flashlock_trial::fault::{self, Cell, Expect, FaultPlan, Setup};
 use flashlock_trial::plan::{CONTROL, Servers, Workload};
 use flashlock_trial::run_directory::RUNNING_FIELD;
 use flashlock_trial::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
@@ -16,15 +16,7 @@ use serde_json::json;
 use super::{Row, Run};
 
 /// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
-static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| {
-    let everything = FaultPlan {
-        only: Vec::new(),
-        strategies: Vec::new(),
-        profile: Profile::Full,
-        spare: false,
-    };
-    everything.cells()
-});
+static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| fault::matrix().collect());
 
 /// The faults of the release 222d87d, whose runs did not record their number of scenarios.
 const FIRST_FAULTS: &str = "holder_pause long_pause long_work long_work_unrenewed holder_kill \

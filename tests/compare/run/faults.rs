@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use flashlock_trial::fault::{Cell, FaultPlan, Profile};
+use flashlock_trial::fault::{Cell, matrix};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -84,19 +84,9 @@ impl Faults {
     }
 }
 
-fn matrix() -> Vec<Cell> {
-    let everything = FaultPlan {
-        only: Vec::new(),
-        strategies: Vec::new(),
-        profile: Profile::Full,
-        spare: false,
-    };
-    everything.cells()
-}
-
 /// Returns the scenarios above, and one for each fault that they leave out.
 fn one_scenario_per_fault() -> Vec<String> {
-    let mut cells = matrix();
+    let mut cells = Vec::from_iter(matrix());
     // Scenarios of one strategy share a testbed, and this one needs a single small server.
     cells.sort_by_key(|cell| cell.strategy != "redis-set-nx");
 
@@ -319,7 +309,10 @@ mod alone {
 
     #[test]
     fn no_fault_at_all_is_confirmed_in_a_dry_run() {
-        let faults: BTreeSet<_> = matrix().iter().map(|cell| cell.fault.name).collect();
+        let faults: BTreeSet<_> = Vec::from_iter(matrix())
+            .iter()
+            .map(|cell| cell.fault.name)
+            .collect();
         assert_eq!(assert_none_is_confirmed(&["--profile=full"]), faults.len());
     }
 }

@@ -10,7 +10,7 @@ use flashlock_analysis::report::present;
 use flashlock_document::text::Language;
 use flashlock_document::{Outcome, Presentation};
 use flashlock_service::strategy::StrategyKind;
-use flashlock_trial::journal::{Answer, Call, Cell, Event, Phase, What};
+use flashlock_trial::journal::{Answer, Call, Cell, Event, EventKind, Phase};
 use flashlock_trial::plan::Trial;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -127,32 +127,32 @@ impl Sale {
     }
 
     fn events(self) -> Vec<Event> {
-        let mut events = vec![Event(0, "buyers".into(), What::Phase(Phase::Selling))];
+        let mut events = vec![Event(0, "buyers".into(), EventKind::Phase(Phase::Selling))];
         events.extend((0..self.orders).map(|user| self.purchase(user, Answer::Booked)));
         events.push(self.purchase(self.orders, self.last_response));
 
         if let Some(fault) = self.fault {
-            let cell = What::Cell(Cell {
+            let cell = EventKind::Cell(Cell {
                 name: format!("{fault}.{}.{}.write", self.strategy, self.guard).into(),
                 breaks: Vec::new(),
                 recovery_ms_max: 5000,
                 why: "".into(),
             });
-            let confirmation = What::Landed {
+            let confirmation = EventKind::Landed {
                 sold: 0,
                 waiting: 0,
                 oversold: 0,
                 is_answer_right: true,
             };
-            for what in [cell, What::Struck, What::Healed, confirmation] {
+            for what in [cell, EventKind::Struck, EventKind::Healed, confirmation] {
                 events.push(Event(0, "stage".into(), what));
             }
         }
 
         let end = self.time_ns(9);
-        events.push(Event(end, "buyers".into(), What::Phase(Phase::Over)));
+        events.push(Event(end, "buyers".into(), EventKind::Phase(Phase::Over)));
         for user in 0..self.orders {
-            let order = What::Order {
+            let order = EventKind::Order {
                 id: user.to_string(),
                 user: format!("u{user}"),
                 state: "PENDING_PAYMENT".to_string(),
@@ -163,12 +163,12 @@ impl Sale {
             events.push(Event(end, "database".into(), order));
         }
 
-        let stock = What::Stock {
+        let stock = EventKind::Stock {
             total: 2,
             available: 0,
         };
         events.push(Event(end, "database".into(), stock));
-        events.push(Event(end, "journal".into(), What::End));
+        events.push(Event(end, "journal".into(), EventKind::End));
         events
     }
 
@@ -181,7 +181,11 @@ impl Sale {
             answer,
             order: (answer == Answer::Booked).then(|| format!("activity.{user}")),
         };
-        Event(self.time_ns(user + 1), "buyer".into(), What::Call(call))
+        Event(
+            self.time_ns(user + 1),
+            "buyer".into(),
+            EventKind::Call(call),
+        )
     }
 
     fn time_ns(self, step: u64) -> u64 {
