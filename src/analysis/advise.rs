@@ -2,26 +2,19 @@
 //!
 //! | Modules | Job |
 //! |---|---|
-//! | `requirements`, `lenient`, `number`, `prompt` | Read the requirements from TOML or from the terminal |
 //! | `candidate` | Evaluates one configuration: its rates, whether it holds the sale, and the objections to it |
 //! | `ranking` | Orders the candidates, under the run's condition that matches the requirements |
 //! | `answer` | Names one design, and the delay that it assumes |
 //! | `map` | Applies that order to sales of many sizes |
 //! | `follow_up` | Chooses the later trials of a running comparison, by the same order |
 //! | `released` | Fills the released JSON fields that nothing else needs |
-//! | `own_sale` | Turns requirements into the plan of `compare --requirements` |
 
 mod answer;
 mod candidate;
 pub mod follow_up;
-mod lenient;
 mod map;
-mod number;
-mod own_sale;
-mod prompt;
 mod ranking;
 pub(crate) mod released;
-mod requirements;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +25,7 @@ use flashlock_document::text::{Language, Text, text};
 use flashlock_document::{Outcome, format_number};
 use flashlock_lab::server::Product;
 use flashlock_service::domain::strategy::Server;
+use flashlock_trial::plan::Transactions;
 use flashlock_trial::queueing::ARRIVALS_S;
 use serde::Serialize;
 use strum::IntoEnumIterator;
@@ -41,11 +35,8 @@ pub(crate) use self::answer::{
 };
 pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
 pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map, most_named};
-pub use self::own_sale::plan_own_sale;
 pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
-pub use self::requirements::SaleRequirements;
-pub(crate) use self::requirements::Transactions;
-pub use self::requirements::{Loss, Requirements};
+use crate::requirements::{Loss, Requirements, SaleRequirements};
 use crate::run::{Row, Run, load_built_in, load_run_or_report};
 
 /// A run's configurations, ranked for a set of requirements.

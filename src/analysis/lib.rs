@@ -1,6 +1,6 @@
 //! Turns the journals of a run into results, advice and reports.
 //!
-//! [`run::load`] computes the results, [`advise`] ranks them for a reader's requirements, and
+//! [`plan::Plan`] says what a comparison measures. [`run::load`] computes the results, [`advise`] ranks them for a reader's requirements, and
 //! [`report::present`] writes and prints the report.
 //!
 //! It starts no server and sends no request, so everything follows from a run directory alone. It knows
@@ -8,7 +8,9 @@
 
 pub mod advise;
 pub mod by_id;
+pub mod plan;
 pub mod report;
+pub mod requirements;
 pub mod run;
 
 use flashlock_document::catalogue;

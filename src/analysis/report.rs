@@ -36,14 +36,21 @@ use self::limit::Findings;
 pub use self::limit::Limit;
 use crate::run::{Run, load, load_run_or_report, load_without_slices};
 
+/// Shortens the options of `flashlock compare` for a citation. Only that command knows its defaults.
+pub type WithoutDefaults = fn(Vec<String>) -> Vec<String>;
+
 /// Writes the reports of the comparison or fault run in `dir`, replacing earlier ones, and prints its summary.
-pub fn present(dir: &Path, presentation: &Presentation) -> io::Result<Outcome> {
+pub fn present(
+    dir: &Path,
+    presentation: &Presentation,
+    without_defaults: WithoutDefaults,
+) -> io::Result<Outcome> {
     refuse_to_erase_results(dir)?;
     let run = load(dir)?;
     write_json(dir, "report.json", &json::report(&run))?;
     write_json(dir, "faults.json", &json::faults(&run))?;
     write(dir, "report.csv", csv::render(&run)?)?;
-    presentation.present(dir, &section::document(&run, dir), &[])?;
+    presentation.present(dir, &section::document(&run, dir, without_defaults), &[])?;
     Ok(run.outcome)
 }
 

@@ -1,5 +1,9 @@
 //! The requirements of a sale, read from a TOML file or entered at the terminal.
 
+mod lenient;
+mod number;
+mod prompt;
+
 use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::path::Path;
@@ -7,15 +11,16 @@ use std::path::Path;
 use flashlock_document::text::Language;
 use flashlock_lab::server::Product;
 use flashlock_platform::files::file_error;
-use flashlock_service::domain::strategy::Server;
-pub(crate) use flashlock_trial::plan::Transactions;
-use flashlock_trial::plan::{Conditions, EXTRA_STATEMENTS_MAX};
+use flashlock_service::domain::strategy::{Server, StrategyKind};
+use flashlock_trial::plan::{Conditions, Transactions};
 use flashlock_trial::queueing::{ARRIVALS_S, Demand, PROMPT_S};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use strum::IntoEnumIterator;
 
-use super::{lenient, prompt};
+pub use self::number::COUNT_MAX;
+use crate::plan::is_zero;
 
+pub const EXTRA_STATEMENTS_MAX: u8 = 50;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// The buyers per unit if the requirements do not say.
 const BUYERS_PER_UNIT: f64 = 5.0;
@@ -125,10 +130,6 @@ pub struct SaleRequirements {
     pub are_statements_batched: bool,
 }
 
-fn is_zero(count: &u8) -> bool {
-    *count == 0
-}
-
 impl SaleRequirements {
     /// Reads a file, or prompts at the terminal. Returns `None` if there is neither.
     pub fn read(file: Option<&Path>, language: Language) -> io::Result<Option<Self>> {
@@ -142,7 +143,7 @@ impl SaleRequirements {
     }
 
     /// Returns the requirements in `file`, and its text.
-    pub(crate) fn from_file(file: &Path) -> io::Result<(Self, String)> {
+    pub fn from_file(file: &Path) -> io::Result<(Self, String)> {
         let read = || {
             let mut source = String::new();
             File::open(file)?
@@ -191,7 +192,7 @@ impl SaleRequirements {
         }
     }
 
-    pub(crate) fn is_ordinary(&self) -> bool {
+    pub fn is_ordinary(&self) -> bool {
         self.transactions == Some(Transactions::Ordinary)
     }
 
@@ -226,6 +227,11 @@ impl SaleRequirements {
         }
     }
 
+    /// Returns the number of buyers when `compare` runs this sale.
+    pub fn scheduled_buyers(&self) -> u32 {
+        self.buyers.unwrap_or(self.demand().buyers as u32)
+    }
+
     /// Returns this sale with buyers who keep arriving for as long as on the map, if the default number
     /// of buyers would end it sooner.
     pub(crate) fn sustained(&self) -> Option<Self> {
@@ -239,6 +245,40 @@ impl SaleRequirements {
     /// Returns the time within which buyers should have their answer. Only `p99_ms` makes it a limit.
     pub(crate) fn target_s(&self) -> f64 {
         self.p99_ms.map_or(PROMPT_S, |ms| ms / 1e3)
+    }
+
+    pub fn operates(&self, server: &str) -> bool {
+        self.servers.iter().any(|name| name == server)
+    }
+
+    /// Returns one strategy for each design that could win: the simplest, the fastest in the
+    /// database alone, a gate, and a lock on a server that is already in operation.
+    pub fn candidates(&self) -> Vec<StrategyKind> {
+        // A comparison needs a strategy, although only the ordinary transactions run the sale.
+        if self.is_ordinary() {
+            return vec![StrategyKind::DbConditionalUpdate];
+        }
+        let locks = [
+            ("redis", StrategyKind::RedisSetNx),
+            ("zookeeper", StrategyKind::Zookeeper),
+            ("etcd", StrategyKind::Etcd),
+            ("redlock", StrategyKind::Redlock),
+        ];
+        let (_, lock) = locks
+            .into_iter()
+            .find(|(server, _)| self.operates(server))
+            .unwrap_or(locks[0]);
+        let second = if self.fairness {
+            StrategyKind::DbForUpdate
+        } else {
+            StrategyKind::DbBuckets
+        };
+        vec![
+            StrategyKind::DbConditionalUpdate,
+            second,
+            StrategyKind::RedisLua,
+            lock,
+        ]
     }
 
     /// Returns the conditions that the requirements name.

@@ -41,17 +41,16 @@ use std::path::Path;
 use flashlock_document::{Outcome, Value};
 use flashlock_lab::server::{Database, Durability, Product};
 use flashlock_platform::facts::Facts;
-use flashlock_platform::files::read_json;
+use flashlock_platform::files::{file_error, read_json};
 use flashlock_service::domain::activity::{Booking, Guard};
 pub(crate) use flashlock_trial::DURABILITY_FIELD;
 use flashlock_trial::STAND_IN_FIELD;
 use flashlock_trial::check::Verdict;
+use flashlock_trial::fault::FaultPlan;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
 use flashlock_trial::plan::{Listing, Purpose, Subject, Variant, Workload};
 use flashlock_trial::run_directory::{FAILED_SECTION, LibraryFacts};
-use serde::Deserialize;
-use serde_json::Value as Json;
 
 pub(crate) use self::condition::Condition;
 pub(crate) use self::design::Design;
@@ -70,19 +69,20 @@ pub use self::row::Row;
 pub(crate) use self::significance::{Incomparable, Standing};
 pub(crate) use self::stall::Stall;
 pub(crate) use self::value::Difference;
+use crate::plan::{Plan, PlanFile};
 
 /// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
 const BUSY_SHARE_MIN: f64 = 0.7;
-/// Marks a plan in memory only, because [`Run`] is released and cannot gain a field.
-const IN_PROGRESS_FIELD: &str = "is_in_progress";
 
 /// The checked and aggregated results of one `compare` or `faults` command.
 #[derive(Debug)]
 pub struct Run {
     /// The overall result.
     pub outcome: Outcome,
-    /// The command's options, from `plan.json`.
-    pub plan: Json,
+    pub origin: Origin,
+    /// The options of a comparison. Any other run has the default.
+    pub plan: Plan,
+    pub(crate) plan_file: PlanFile,
     /// The versions and settings of the machine and each server, from `environment.json`.
     pub environment: BTreeMap<String, Facts>,
     /// The sell-out trials of every configuration, including the control and the A/A run.
@@ -97,6 +97,22 @@ pub struct Run {
     pub faults: Vec<Row>,
 }
 
+/// What has produced the rows of a run.
+#[derive(Debug)]
+pub enum Origin {
+    /// A comparison that has ended. Its rows show whether it came to its last stage.
+    Comparison,
+    /// The comparison that this process is running.
+    InProgress,
+    /// A comparison on somebody's deployment that has stopped early.
+    UnfinishedOnTarget,
+    /// A published comparison whose rates are part of the program.
+    BuiltIn,
+    Faults(FaultPlan),
+    /// Another command that writes journals, such as `verify`.
+    Other,
+}
+
 /// Reads the run in `dir`, checks its invariants and computes its metrics.
 ///
 /// Fails if a journal, `plan.json` or `environment.json` cannot be read.
@@ -108,7 +124,7 @@ pub fn load(dir: &Path) -> io::Result<Run> {
 /// including the faults, will pass.
 pub fn load_in_progress(dir: &Path) -> io::Result<Run> {
     let mut run = load(dir)?;
-    run.plan[IN_PROGRESS_FIELD] = true.into();
+    run.origin = Origin::InProgress;
     Ok(run)
 }
 
@@ -121,15 +137,23 @@ pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
 }
 
 fn from_rows(dir: &Path, rows: Vec<Row>) -> io::Result<Run> {
-    let plan = read_json(&dir.join("plan.json"))?;
+    let path = dir.join("plan.json");
+    let plan_file = read_json(&path)?;
     let environment = read_json(&dir.join("environment.json"))?;
-    Ok(assemble(plan, environment, rows))
+    assemble(plan_file, environment, rows).map_err(|error| file_error(&path, error))
 }
 
-fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) -> Run {
+/// Fails if `plan_file` is not a plan.
+fn assemble(
+    plan_file: PlanFile,
+    environment: BTreeMap<String, Facts>,
+    rows: Vec<Row>,
+) -> io::Result<Run> {
     let mut run = Run {
         outcome: outcome_of(&rows),
-        plan,
+        origin: plan_file.origin()?,
+        plan: plan_file.plan()?,
+        plan_file,
         environment,
         results: Vec::new(),
         loads: Vec::new(),
@@ -143,7 +167,7 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
 
     let version = run.database_fact("version");
     let in_mysql_family = version.map(Product::of_mysql_family);
-    let has_sweep = run.plan["vary"].is_object();
+    let has_sweep = run.plan.vary.is_some();
     for mut row in rows {
         let only_fits = !has_sweep && Condition::of(&row) == Condition::FITTED;
         if row.trial.database == Database::Mariadb {
@@ -162,7 +186,7 @@ fn assemble(plan: Json, environment: BTreeMap<String, Facts>, rows: Vec<Row>) ->
         group.push(row);
     }
     run.add_round_trips();
-    run
+    Ok(run)
 }
 
 impl Run {
@@ -183,7 +207,7 @@ impl Run {
 
     /// Returns whether the run can recommend anything. An inconclusive check rules out only its own
     /// configuration, whereas a violation casts doubt on all.
-    pub(crate) fn is_ranked(&self) -> bool {
+    pub fn is_ranked(&self) -> bool {
         matches!(self.outcome, Outcome::Held | Outcome::Unknown) && !self.is_partial()
     }
 
@@ -196,11 +220,6 @@ impl Run {
                 .filter(|row| !row.trial.workload().is_load_test());
             rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
         })
-    }
-
-    /// Returns the number of statements that were added to each ordinary transaction.
-    pub fn extra_statements(&self) -> u8 {
-        u8::deserialize(&self.plan["extra_statements"]).unwrap_or_default()
     }
 
     /// Returns whether `row` kept so much of the machine busy that a faster one would raise its rate.
@@ -361,17 +380,21 @@ impl Run {
     }
 
     pub(crate) fn is_in_progress(&self) -> bool {
-        self.plan[IN_PROGRESS_FIELD] == true
+        matches!(self.origin, Origin::InProgress)
+    }
+
+    pub(crate) fn is_comparison(&self) -> bool {
+        !matches!(self.origin, Origin::Faults(_) | Origin::Other)
     }
 
     /// Returns whether the run drove somebody's deployment through its API.
     pub(crate) fn is_remote(&self) -> bool {
-        self.plan["target"].is_array()
+        self.plan.target.is_some()
     }
 
     /// Returns whether the run is a reader's own sale (`--requirements`).
     pub(crate) fn is_own_sale(&self) -> bool {
-        self.plan["requirements"].is_object()
+        self.plan.own_sale.is_some()
     }
 
     /// Returns whether MariaDB ran because MySQL was requested and not installed.

@@ -4,13 +4,11 @@ use std::error::Error;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
-use flashlock_analysis::advise::plan_own_sale;
 use flashlock_analysis::report;
-use flashlock_compare::compare_with;
+use flashlock_compare::{Arguments, InvalidArguments, compare, without_defaults};
 use flashlock_document::Presentation;
 use flashlock_lab::server::named::ServerOptions;
 use flashlock_platform::print_notice;
-use flashlock_trial::plan::CompareOptions;
 use flashlock_trial::run_directory::{has_journals, record_in};
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -22,7 +20,7 @@ const EXIT_INTERRUPTED: i32 = 130;
 #[derive(clap::Args)]
 pub(super) struct Compare {
     #[command(flatten)]
-    options: CompareOptions,
+    arguments: Arguments,
     /// Run your own sale, described in this TOML file, with the plausible strategies
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = [
@@ -49,26 +47,28 @@ pub(super) struct Compare {
 impl Compare {
     pub(super) async fn run(self) -> Result<(), Box<dyn Error>> {
         let Self {
-            mut options,
+            arguments,
             out,
             presentation,
             ..
         } = self;
-        if options.target.is_some() && !self.create_real_orders {
+        if arguments.has_target() && !self.create_real_orders {
             return Err(
                 "--target drives that deployment to its limit with real orders, whose events reach \
                 its consumers; add --create-real-orders to confirm"
                     .into(),
             );
         }
-        if let Some(file) = &self.requirements {
-            plan_own_sale(&mut options, file)?;
-        }
+        let plan = match arguments.resolve(self.requirements.as_deref()) {
+            Ok(plan) => plan,
+            Err(InvalidArguments::Usage(error)) => error.exit(),
+            Err(InvalidArguments::Rejected(message)) => return Err(message.into()),
+        };
 
         let interrupt = watch_for_interrupts()?;
-        match record_in(&out, compare_with(options, &out, &interrupt)).await {
+        match record_in(&out, compare(plan, &out, &interrupt)).await {
             Ok(()) => {
-                let outcome = report::present(&out, &presentation)?;
+                let outcome = report::present(&out, &presentation, without_defaults)?;
                 if self.reports_only {
                     report::keep_only_reports(&out, outcome)?;
                 }
@@ -79,7 +79,7 @@ impl Compare {
                     print_notice(format_args!("flashlock: {error}"));
                 }
                 if has_journals(&out) {
-                    report::present(&out, &presentation)?;
+                    report::present(&out, &presentation, without_defaults)?;
                 } else {
                     print_notice(format_args!(
                         "No trial had finished, so there is no report."

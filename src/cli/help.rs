@@ -40,7 +40,7 @@ Examples:
   flashlock faults                             # the quick profile
   flashlock faults holder_pause.redis-set-nx   # one fault, with one strategy";
 
-/// The options of `compare` come from several released structs, whose fields are in no useful order.
+/// Puts an option of `compare` under its heading. Some are shared with commands that have no headings.
 pub(super) fn group_compare_option(option: Arg) -> Arg {
     let heading = match option.get_long().unwrap_or_default() {
         "profile" | "requirements" | "strategies" | "ordinary" | "guards" | "booking"
@@ -53,13 +53,7 @@ pub(super) fn group_compare_option(option: Arg) -> Arg {
         "target" | "operator-token" | "create-real-orders" => "A running deployment",
         _ => "Output",
     };
-    let value_name = match option.get_long().unwrap_or_default() {
-        "database-durability" | "lock-durability" => "CLASS",
-        "blocks" | "capacity-blocks" | "batch-max" => "N",
-        "time-max-s" => "SECONDS",
-        _ => return option.help_heading(heading),
-    };
-    option.value_name(value_name).help_heading(heading)
+    option.help_heading(heading)
 }
 
 pub(super) fn short_help() -> Arg {

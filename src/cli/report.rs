@@ -41,7 +41,9 @@ pub(super) fn present(dir: &Path, presentation: &Presentation) -> io::Result<Out
         }
         StoredRun::Audit(results) => flashlock_audit::report::present(&results, dir, presentation),
         StoredRun::Incident(results) => incident::present(&results, dir, presentation),
-        StoredRun::Journals => report::present(dir, presentation),
+        StoredRun::Journals => {
+            report::present(dir, presentation, flashlock_compare::without_defaults)
+        }
     }
 }
 

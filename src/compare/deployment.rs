@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flashlock_analysis::plan::{Plan, Servers};
 use flashlock_lab::distance::Distance;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::server::{Database, Product, ServerKind};
@@ -12,9 +13,7 @@ use flashlock_service::domain::strategy;
 use flashlock_trial::buyers::Buyers;
 use flashlock_trial::final_state::execute;
 use flashlock_trial::journal::{Journal, now};
-use flashlock_trial::plan::{
-    CompareOptions, Parameter, Plan, Servers, Transactions, Trial, kinds_of, servers_of,
-};
+use flashlock_trial::plan::{Parameter, Transactions, Trial, kinds_of, servers_of};
 use flashlock_trial::record::Record;
 use flashlock_trial::run_directory::{
     BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe_with, section_of,
@@ -45,7 +44,7 @@ pub(super) struct Deployment {
 /// What a stage runs on, and where it writes its journals.
 #[derive(Clone, Copy)]
 pub(super) struct Site<'a> {
-    pub options: &'a CompareOptions,
+    pub plan: &'a Plan,
     pub out: &'a Path,
     pub deployment: &'a Deployment,
 }
@@ -61,11 +60,11 @@ pub(super) struct Local {
 impl Deployment {
     /// Starts everything, and adds its description to `environment` in `out`.
     pub(super) async fn start(
-        options: &CompareOptions,
+        plan: &Plan,
         out: &Path,
         mut environment: Environment,
     ) -> Result<Self, LabError> {
-        if let Some(target) = &options.target {
+        if let Some(target) = &plan.target {
             describe_with(out, &[], environment).await?;
             return Ok(Self {
                 testbed: Testbed::connect(target, Limits::Off)?,
@@ -73,24 +72,23 @@ impl Deployment {
             });
         }
 
-        let plan = &options.plan;
         let lab = Arc::new(Lab::new()?);
-        let topology = topology(options, out)?;
+        let topology = topology(plan, out)?;
         if plan.servers == Servers::Config {
             // This comes before the services start, because they create tables and run jobs.
             let url = value_of(&topology.external, DATABASE_URL);
-            check_scheme(plan.database, &url)?;
+            check_scheme(plan.database.family(), &url)?;
             flashlock_service::tls::check_database_url(&url)
                 .map_err(|error| io::Error::other(format!("{DATABASE_URL}: {error}")))?;
             let tables = Tables::new(plan, &url)?;
             tables.ensure_disposable().await?;
 
-            for kind in required_servers(options) {
+            for kind in required_servers(plan) {
                 let urls = value_of(&topology.external, kind.option);
                 environment.insert(section_of(kind), external::describe(kind, &urls).await);
             }
         } else {
-            let is_sqlite = options.product == Product::Sqlite;
+            let is_sqlite = plan.database == Product::Sqlite;
             let fsync_ms = probe::fsync_ms(if is_sqlite { out } else { &lab.dir })?;
             let machine = environment.entry("machine").or_default();
             machine.insert(FSYNC_FIELD.to_string(), format!("{fsync_ms:.2}"));
@@ -109,9 +107,9 @@ impl Deployment {
             .await?;
         }
         let link = link(&testbed)?;
-        for kind in required_servers(options) {
+        for kind in required_servers(plan) {
             let is_encrypted = match link.as_ref().filter(|_| kind.option == DATABASE_URL) {
-                Some(link) => link.is_encrypted(plan.database).await,
+                Some(link) => link.is_encrypted(plan.database.family()).await,
                 None => Some(probe::requires_tls(&value_of(
                     &testbed.addresses,
                     kind.option,
@@ -314,13 +312,12 @@ fn link(testbed: &Testbed) -> io::Result<Option<Link>> {
         .transpose()
 }
 
-fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
-    let CompareOptions { plan, product, .. } = options;
+fn topology(plan: &Plan, out: &Path) -> io::Result<Topology> {
     let mut topology = Topology {
-        services: vec![Service::default(); options.processes()],
-        has_latency: options.conditions.rtt_ms > Some(0.0),
+        services: vec![Service::default(); plan.processes()],
+        has_latency: plan.conditions.rtt_ms > Some(0.0),
         counts_statements: true,
-        has_hold: options.sets(Parameter::HoldMs),
+        has_hold: plan.sets(Parameter::HoldMs),
         // The report describes these servers as they are configured.
         accepts_data_loss: plan.servers == Servers::Config
             || matches!(
@@ -328,48 +325,48 @@ fn topology(options: &CompareOptions, out: &Path) -> io::Result<Topology> {
                 Some("second" | "memory")
             )
             || plan.lock_durability.as_deref() == Some("memory"),
-        ordinary_statements: options
+        ordinary_statements: plan
             .has_ordinary_transactions()
-            .then_some(options.extra_statements),
+            .then_some(plan.extra_statements),
         ..Topology::default()
     };
-    for kind in required_servers(options) {
+    for kind in required_servers(plan) {
         match plan.servers {
             Servers::Config => topology.external.push(from_config(kind)?),
             Servers::Lab => topology.servers.push(with_durability(plan, kind)),
         }
     }
     if let Some(database) = topology.servers.first_mut() {
-        make_room_for_locks(database, options);
+        make_room_for_locks(database, plan);
     }
-    if options.conditions.replicated {
+    if plan.conditions.replicated {
         topology.replicate();
         // Unlike the services, the nodes cannot be rerouted when a sweep comes to its delays.
-        topology.has_latency = options.sets(Parameter::RttMs);
+        topology.has_latency = plan.sets(Parameter::RttMs);
     }
-    if *product == Product::Sqlite {
+    if plan.database == Product::Sqlite {
         topology.external.push((DATABASE_URL, sqlite_url(out)?));
     }
     Ok(topology)
 }
 
 /// Raises the database's limit of connections, because the processes of all locks stay connected.
-fn make_room_for_locks(database: &mut Server, options: &CompareOptions) {
-    let processes = options.lock_rows().len() * options.processes();
+fn make_room_for_locks(database: &mut Server, plan: &Plan) {
+    let processes = plan.lock_row_count() * plan.processes();
     if processes == 0 {
         return;
     }
     let limit = CONNECTIONS_BASE + processes * CONNECTIONS_PER_LOCK_PROCESS;
-    database.add_options(&match options.product {
+    database.add_options(&match plan.database {
         Product::Postgres => format!("-c max_connections={limit}"),
         Product::Mariadb | Product::Mysql | Product::Sqlite => format!("--max-connections={limit}"),
     });
 }
 
-pub(super) fn required_servers(options: &CompareOptions) -> Vec<&'static ServerKind> {
-    let mut kinds = Vec::from_iter(options.product.server());
-    let strategies = options.plan.subjects().into_iter().flat_map(servers_of);
-    let needs_redis = options.ordinary.iter().any(|design| design.needs_redis());
+pub(super) fn required_servers(plan: &Plan) -> Vec<&'static ServerKind> {
+    let mut kinds = Vec::from_iter(plan.database.server());
+    let strategies = plan.subjects().into_iter().flat_map(servers_of);
+    let needs_redis = plan.ordinary.iter().any(|design| design.needs_redis());
     for kind in strategies.copied().chain(needs_redis.then_some(&REDIS)) {
         if !kinds.iter().any(|known| known.name == kind.name) {
             kinds.push(kind);

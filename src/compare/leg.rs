@@ -11,15 +11,17 @@ use flashlock_trial::plan::{Trial, UNLIMITED_STOCK};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The trials with added latency, or those without.
+use super::schedule::is_delayed;
+
+/// The clock of a running leg, which has the trials with added latency or those without.
 pub(super) struct Leg {
     pub has_latency: bool,
-    /// Whether the summary rests on another leg, which therefore gets most of the time.
-    pub is_brief: bool,
     /// What sets this leg's journals apart from those of the first.
     pub suffix: &'static str,
     pub started: Instant,
     pub budget: Duration,
+    /// Whether the budget may skip even the trials that a ranking and a p99 need.
+    pub is_strict: bool,
 }
 
 /// A configuration under one condition, from whose rate a longer measurement starts.
@@ -48,18 +50,9 @@ impl Leg {
             })
         };
         rows.into_iter()
-            .filter(|row| self.contains(&row.trial))
+            .filter(|row| is_delayed(&row.trial) == self.has_latency)
             .filter_map(contender)
             .collect()
-    }
-
-    fn contains(&self, trial: &Trial) -> bool {
-        (trial.rtt_ms > 0.0) == self.has_latency
-    }
-
-    pub(super) fn select(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
-        trials.retain(|trial| self.contains(trial));
-        trials
     }
 
     /// Returns the time until `share` of the budget is spent.

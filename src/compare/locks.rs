@@ -14,7 +14,7 @@ use flashlock_document::progress::{Progress, announce};
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
 use flashlock_trial::lifecycle::record_failure;
-use flashlock_trial::plan::{CompareOptions, Trial};
+use flashlock_trial::plan::Trial;
 use flashlock_trial::record::Record;
 use futures::future::try_join_all;
 use tokio::sync::Mutex;
@@ -22,6 +22,7 @@ use tokio::sync::Mutex;
 use self::application::Application;
 use self::servers::LockServers;
 use super::deployment::{Site, journal_file};
+use super::schedule::LockTable;
 
 /// The rows that have not failed. Dropping one ends its processes.
 pub(super) struct Applications {
@@ -32,13 +33,13 @@ pub(super) struct Applications {
 
 impl Applications {
     /// Starts the rows one after another, so that each has the machine for its warm-up.
-    pub(super) async fn start(site: Site<'_>) -> Result<Self, LabError> {
+    pub(super) async fn start(site: Site<'_>, table: &LockTable) -> Result<Self, LabError> {
         let mut applications = Self {
             running: Vec::new(),
             out: site.out.to_path_buf(),
             failures: 0,
         };
-        let rows = site.options.lock_rows();
+        let rows = &table.rows;
         if rows.is_empty() {
             return Ok(applications);
         }
@@ -52,9 +53,9 @@ impl Applications {
         let progress = Progress::start(text!("progress-locks-starting"), rows.len());
         let mut servers = LockServers::default();
         for row in rows {
-            match Application::start(site, &mut servers, row.clone()).await {
+            match Application::start(site, &mut servers, row.clone(), table.warm_up).await {
                 Ok(application) => applications.running.push(application),
-                Err(error) => applications.give_up(&row, &error)?,
+                Err(error) => applications.give_up(row, &error)?,
             }
             progress.advance();
         }
@@ -68,7 +69,7 @@ impl Applications {
     }
 
     /// Checks each row in a sell-out trial, and then measures its throughput.
-    pub(super) async fn measure(&mut self, options: &CompareOptions) -> io::Result<()> {
+    pub(super) async fn measure(&mut self, table: &LockTable) -> io::Result<()> {
         if self.running.is_empty() {
             return Ok(());
         }
@@ -81,8 +82,8 @@ impl Applications {
         progress.finish();
 
         let rows = self.rows();
-        let blocks = 0..options.long_slice_blocks();
-        let blocks = Vec::from_iter(blocks.map(|it| options.long_slices(rows.clone(), it)));
+        let blocks = 0..table.blocks;
+        let blocks = Vec::from_iter(blocks.map(|it| table.long_slices(rows.clone(), it)));
         let steps = blocks.iter().map(Vec::len).sum();
         let progress = Progress::start(text!("progress-locks-throughput"), steps);
         for (index, slice) in blocks.into_iter().flat_map(|it| it.into_iter().enumerate()) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flashlock_lab::{LabError, Node};
 use flashlock_trial::buyers::arrivals;
 use flashlock_trial::journal::{EventKind, Phase, REST, now};
-use flashlock_trial::plan::{STEADY_BUYERS, Trial, UNLIMITED_STOCK};
+use flashlock_trial::plan::{Trial, UNLIMITED_STOCK};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::{SALE_MAX, Services, count_own_cpu};
 use flashlock_trial::suspension::repeat_if_suspended;
@@ -16,6 +16,7 @@ use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use super::deployment::Deployment;
+use super::schedule::STEADY_BUYERS;
 
 /// Reading the servers' CPU time is slow, so only one in this many blocks does it.
 const CPU_EVERY: u16 = 4;

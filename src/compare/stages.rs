@@ -4,18 +4,18 @@
 //! its own, and an equal share of the time that is left.
 
 use std::path::Path;
-use std::time::Duration;
+use std::sync::Arc;
 
 use flashlock_analysis::advise::follow_up;
+use flashlock_analysis::plan::Plan;
 use flashlock_analysis::run::{self, Run};
 use flashlock_document::progress::Progress;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::LabError;
-use flashlock_trial::plan::{CompareOptions, Parameter, Profile, Trial};
+use flashlock_trial::plan::Trial;
 use flashlock_trial::record::Record;
 use flashlock_trial::services::Limits;
 use flashlock_trial::statements::Counting;
-use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 use flashlock_trial::suspension::repeat_if_suspended;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::deployment::{Deployment, Site, write_block};
 use super::leg::{Leg, unless_interrupted};
 use super::locks::Applications;
+use super::schedule::{LegTrials, Saturated, Schedule, Spike};
 use super::throughput::Throughput;
 use super::{flow, latency, refusals, saturation, slice, steady};
 
@@ -32,13 +33,13 @@ const THROUGHPUT_SHARE: f64 = 0.8;
 const THROUGHPUT_SHARE_WITH_LATENCY: f64 = 0.5;
 /// The part of that share after which sell-out trials give way to slices.
 const SELL_OUT_SHARE: f64 = 0.33;
-const REFUSAL_BLOCKS: u16 = 3;
 /// The most runs of a reader's own sale with one candidate.
 const OWN_SALE_BLOCKS: u16 = 3;
 
 /// A comparison in progress. Each stage starts the services if they have stopped.
 pub(super) struct Comparison<'a> {
-    pub options: &'a CompareOptions,
+    pub plan: Plan,
+    pub schedule: Arc<Schedule>,
     pub out: &'a Path,
     pub deployment: Deployment,
     pub interrupt: &'a CancellationToken,
@@ -47,123 +48,110 @@ pub(super) struct Comparison<'a> {
 impl Comparison<'_> {
     /// Runs every stage that comes before the faults, and returns the rows that await their crash.
     pub(super) async fn measure(&mut self) -> Result<Applications, LabError> {
-        let trials = [
-            self.options.sell_outs(0),
-            self.options.slices(0),
-            self.options.own_sales(),
-        ]
-        .concat();
-        let mut legs = vec![false, true];
-        legs.retain(|has_latency| trials.iter().any(|it| (it.rtt_ms > 0.0) == *has_latency));
-
-        let budget = Duration::from_secs(self.options.plan.time_max_s)
-            .saturating_sub(self.options.spike_time() + self.options.steady_time());
+        let schedule = Arc::clone(&self.schedule);
+        let Schedule { budget, legs, .. } = &*schedule;
         let started = Instant::now();
         let mut results = None;
-        for (index, &has_latency) in legs.iter().enumerate() {
-            self.deployment.reroute(has_latency).await?;
+        for (index, trials) in legs.iter().enumerate() {
+            self.deployment.reroute(trials.has_latency).await?;
             let leg = Leg {
-                has_latency,
-                is_brief: !has_latency
-                    && self.options.adds_cross_zone_rows()
-                    && self.options.is_selective(),
+                has_latency: trials.has_latency,
                 suffix: if index == 0 { "" } else { "-delayed" },
                 started: Instant::now(),
                 budget: budget.saturating_sub(started.elapsed()) / (legs.len() - index) as u32,
+                is_strict: schedule.is_budget_strict,
             };
-            results = self.run_leg(&leg).await?;
+            results = self.run_leg(&leg, trials).await?;
         }
-        self.run_own_sale(started + budget).await?;
-        let mut spikes = self.options.spikes();
-        spikes.extend(results.iter().flat_map(|run| self.map_checks(run)));
-        self.run_sales(spikes, text!("progress-spike")).await?;
+        self.run_own_sale(&schedule.own_sales, started + *budget)
+            .await?;
+
+        let mut sales = schedule.spike.sales.clone();
+        sales.extend(
+            results
+                .iter()
+                .flat_map(|run| map_checks(&schedule.spike, run)),
+        );
+        self.run_sales(sales, text!("progress-spike")).await?;
+
         let applications = self
             .unless_interrupted(self.run_locks_and_steady_load())
             .await?;
-        self.deployment.reroute(legs.first() == Some(&true)).await?;
+        let is_first_leg_delayed = legs.first().is_some_and(|leg| leg.has_latency);
+        self.deployment.reroute(is_first_leg_delayed).await?;
         Ok(applications)
     }
 
     async fn run_locks_and_steady_load(&self) -> Result<Applications, LabError> {
         let site = Site {
-            options: self.options,
+            plan: &self.plan,
             out: self.out,
             deployment: &self.deployment,
         };
-        let mut applications = Applications::start(site).await?;
-        applications.measure(self.options).await?;
-        steady::run(site, &mut applications).await?;
+        let mut applications = Applications::start(site, &self.schedule.locks).await?;
+        applications.measure(&self.schedule.locks).await?;
+        if let Some(load) = &self.schedule.steady {
+            steady::run(site, load, &mut applications).await?;
+        }
         Ok(applications)
     }
 
-    /// Returns the sales at the map's boundaries, apart from those of the spike.
-    fn map_checks(&self, results: &Run) -> Vec<Trial> {
-        let mut sales = self.options.spikes();
-        let spikes = sales.len();
-        for (design, demand) in follow_up::boundaries(results) {
-            if !sales
-                .iter()
-                .any(|it| it.way() == design.trial.way() && it.demand() == Some(demand))
-            {
-                sales.push(self.options.map_check(&design.trial, demand));
-            }
-        }
-        sales
-            .into_iter()
-            .skip(spikes)
-            .take(self.options.map_checks_max())
-            .collect()
-    }
-
     /// Returns the rates so far, unless no later trial depends on this leg.
-    async fn run_leg(&self, leg: &Leg) -> Result<Option<Run>, LabError> {
-        let plan = &self.options.plan;
-        let share = if plan.capacity_blocks > 0 {
+    async fn run_leg(&self, leg: &Leg, trials: &LegTrials) -> Result<Option<Run>, LabError> {
+        let share = if trials.capacity_blocks > 0 {
             THROUGHPUT_SHARE_WITH_LATENCY
         } else {
             THROUGHPUT_SHARE
         };
-        if plan.has_slices() {
-            self.run_sell_outs(leg, share * SELL_OUT_SHARE).await?;
+        if let Some(slices) = &trials.slices {
+            self.run_sell_outs(leg, &trials.sell_outs, share * SELL_OUT_SHARE)
+                .await?;
             let throughput = Throughput {
-                options: self.options,
+                slices,
                 out: self.out,
                 deployment: &self.deployment,
             };
             self.unless_interrupted(throughput.run(leg, share)).await?;
-            self.unless_interrupted(self.run_refusals(leg)).await?;
+            self.unless_interrupted(self.run_refusals(leg, &trials.refusals))
+                .await?;
         } else {
-            self.run_sell_outs(leg, share).await?;
+            self.run_sell_outs(leg, &trials.sell_outs, share).await?;
         }
 
-        let saturates = plan.has_slices() && !leg.is_brief && !self.options.favours_outages();
-        let is_ranked = saturates || plan.capacity_blocks > 0;
+        let is_ranked = trials.saturated.is_some() || trials.capacity_blocks > 0;
         let results = is_ranked
             .then(|| run::load_in_progress(self.out))
             .transpose()?;
-        if let Some(results) = results.as_ref().filter(|_| saturates) {
-            self.run_saturation(leg, results).await?;
+        if let Some((saturated, results)) = trials.saturated.zip(results.as_ref()) {
+            self.run_saturation(leg, saturated, results).await?;
         }
 
-        let flows = leg.select(self.options.flows());
         if let Some(local) = &self.deployment.local
-            && !flows.is_empty()
+            && !trials.flows.is_empty()
             && !leg.time_left(1.0).is_zero()
         {
             self.deployment.testbed.finish(&[]).await?;
-            self.unless_interrupted(flow::run(&self.deployment, local, flows, self.out))
-                .await?;
+            self.unless_interrupted(flow::run(
+                &self.deployment,
+                local,
+                trials.flows.clone(),
+                self.out,
+            ))
+            .await?;
         }
         if let Some(results) = &results {
-            self.run_latency(leg, results).await?;
+            self.run_latency(leg, trials.capacity_blocks, results)
+                .await?;
         }
         Ok(results)
     }
 
-    async fn run_sell_outs(&self, leg: &Leg, share: f64) -> Result<(), LabError> {
-        let blocks: Vec<_> = (0..self.options.plan.sell_out_blocks())
-            .map(|block| leg.select(self.options.sell_outs(block)))
-            .collect();
+    async fn run_sell_outs(
+        &self,
+        leg: &Leg,
+        blocks: &[Vec<Trial>],
+        share: f64,
+    ) -> Result<(), LabError> {
         if blocks[0].is_empty() {
             return Ok(());
         }
@@ -172,13 +160,13 @@ impl Comparison<'_> {
             blocks.iter().map(Vec::len).sum(),
         );
 
-        for (block, trials) in blocks.into_iter().enumerate() {
+        for (block, trials) in blocks.iter().enumerate() {
             let started = Instant::now();
             let mut records = Vec::new();
             let selling = self.unless_interrupted(async {
                 self.deployment.testbed.services.revive().await?;
                 let _warm_up = self.sell_out(&trials[0]).await?;
-                for trial in &trials {
+                for trial in trials {
                     records.push(self.sell_out(trial).await?);
                     progress.advance_within(leg.time_left(share), trials.len() - records.len());
                 }
@@ -202,24 +190,22 @@ impl Comparison<'_> {
         repeat_if_suspended(|| self.deployment.sell(trial.clone())).await
     }
 
-    async fn run_refusals(&self, leg: &Leg) -> Result<(), LabError> {
-        if leg.select(self.options.refusal_slices(0)).is_empty() {
+    async fn run_refusals(&self, leg: &Leg, blocks: &[Vec<Trial>]) -> Result<(), LabError> {
+        if blocks.is_empty() {
             return Ok(());
         }
-        let plan = &self.options.plan;
-        let blocks = plan.blocks.min(REFUSAL_BLOCKS);
-        let progress = leg.progress(text!("progress-refusals"), blocks.into());
+        let progress = leg.progress(text!("progress-refusals"), blocks.len());
         self.deployment.count_statements(Counting::On).await?;
 
-        for block in 0..blocks {
+        for (block, trials) in blocks.iter().enumerate() {
             let mut records = Vec::new();
-            for slice in self.options.refusal_slices(block) {
-                records.push(refusals::run(&self.deployment, slice, plan.stock).await?);
+            for trial in trials {
+                records.push(refusals::run(&self.deployment, trial).await?);
             }
 
             write_block(&records, self.out, &format!("refusal-{block:03}"))?;
             progress.advance();
-            if self.options.is_budget_named && leg.time_left(1.0).is_zero() {
+            if leg.is_strict && leg.time_left(1.0).is_zero() {
                 break;
             }
         }
@@ -227,15 +213,15 @@ impl Comparison<'_> {
         self.deployment.count_statements(Counting::Off).await
     }
 
-    /// A run with too few blocks for a ranking has no finalists.
-    async fn run_saturation(&self, leg: &Leg, results: &Run) -> Result<(), LabError> {
-        let plan = &self.options.plan;
-        if usize::from(plan.blocks) < RANKED_BLOCKS_MIN || self.options.sets(Parameter::Crowd) {
-            return Ok(());
-        }
+    async fn run_saturation(
+        &self,
+        leg: &Leg,
+        saturated: Saturated,
+        results: &Run,
+    ) -> Result<(), LabError> {
         let finalists = leg.contenders(follow_up::finalists(results));
         let mut contenders = finalists.clone();
-        if plan.profile != Profile::Quick {
+        if saturated == Saturated::FinalistsAndBatched {
             let mut others = leg.contenders(follow_up::batched(results));
             others.retain(|it| {
                 finalists
@@ -249,11 +235,7 @@ impl Comparison<'_> {
         }
         let progress = leg.progress(text!("progress-saturation"), contenders.len());
         // The finalists come first, and only a time budget that was named can skip them.
-        let required = if self.options.is_budget_named {
-            0
-        } else {
-            finalists.len()
-        };
+        let required = if leg.is_strict { 0 } else { finalists.len() };
 
         for (index, contender) in contenders.iter().enumerate() {
             if leg.time_left(1.0).is_zero() && index >= required {
@@ -276,10 +258,9 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    async fn run_latency(&self, leg: &Leg, results: &Run) -> Result<(), LabError> {
-        let blocks = self.options.plan.capacity_blocks;
+    async fn run_latency(&self, leg: &Leg, blocks: u16, results: &Run) -> Result<(), LabError> {
         let finalists = leg.contenders(follow_up::finalists(results));
-        let is_too_late = self.options.is_budget_named && leg.time_left(1.0).is_zero();
+        let is_too_late = leg.is_strict && leg.time_left(1.0).is_zero();
         if blocks == 0 || finalists.is_empty() || is_too_late {
             return Ok(());
         }
@@ -317,11 +298,11 @@ impl Comparison<'_> {
     }
 
     /// Runs each candidate once, and then repeats an undecided pair until `deadline`.
-    async fn run_own_sale(&mut self, deadline: Instant) -> Result<(), LabError> {
-        if self.options.own_sale.is_none() {
+    async fn run_own_sale(&mut self, sales: &[Trial], deadline: Instant) -> Result<(), LabError> {
+        if sales.is_empty() {
             return Ok(());
         }
-        self.run_sales(self.options.own_sales(), text!("progress-own-sale"))
+        self.run_sales(sales.to_vec(), text!("progress-own-sale"))
             .await?;
         let mut pair = follow_up::undecided(&run::load_in_progress(self.out)?);
         for block in (1..OWN_SALE_BLOCKS).take_while(|_| Instant::now() < deadline) {
@@ -381,4 +362,17 @@ impl Comparison<'_> {
     ) -> Result<T, LabError> {
         unless_interrupted(self.interrupt, step).await
     }
+}
+
+/// Returns the sales at the map's boundaries, apart from those of the spike.
+fn map_checks(spike: &Spike, results: &Run) -> Vec<Trial> {
+    let mut checks: Vec<Trial> = Vec::new();
+    for (design, demand) in follow_up::boundaries(results) {
+        let mut sales = spike.sales.iter().chain(&checks);
+        if !sales.any(|it| it.way() == design.trial.way() && it.demand() == Some(demand)) {
+            checks.push(spike.map_check(&design.trial, demand));
+        }
+    }
+    checks.truncate(spike.map_checks_max);
+    checks
 }

@@ -6,35 +6,38 @@ use flashlock_analysis::run::{self, THROUGHPUT};
 use flashlock_document::progress::Progress;
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
-use flashlock_trial::plan::{STEADY_BLOCKS, Trial};
+use flashlock_trial::plan::Trial;
 
 use super::deployment::{Site, journal_file};
 use super::locks::Applications;
+use super::schedule::{STEADY_BLOCKS, SteadyLoad};
 use super::slice;
 
-pub(super) async fn run(site: Site<'_>, applications: &mut Applications) -> Result<(), LabError> {
+pub(super) async fn run(
+    site: Site<'_>,
+    load: &SteadyLoad,
+    applications: &mut Applications,
+) -> Result<(), LabError> {
     let Site {
-        options,
-        out,
-        deployment,
+        out, deployment, ..
     } = site;
-    let service_rows = options.steady_rows();
+    let service_rows = &load.rows;
     let rows = [service_rows.clone(), applications.rows()].concat();
-    if rows.is_empty() || !options.has_steady_load() {
+    if rows.is_empty() {
         return Ok(());
     }
-    let rate = options.steady_rate(&throughputs(site, &rows)?);
+    let rate = load.rate.for_throughputs(&throughputs(site, &rows)?);
     let stage = text!("progress-steady", rate = rate);
     let progress = Progress::start(stage, usize::from(STEADY_BLOCKS) * rows.len());
 
     if !service_rows.is_empty() {
         deployment.reset().await?;
     }
-    for row in &service_rows {
+    for row in service_rows {
         slice::warm_up(deployment, row).await?;
     }
     for block in 0..STEADY_BLOCKS {
-        let trials = options.steady_trials(rows.clone(), rate, block);
+        let trials = load.trials(rows.clone(), rate, block);
         for (index, trial) in trials.into_iter().enumerate() {
             let file = journal_file(out, &format!("steady-{block:03}"), index);
             if service_rows.iter().any(|row| row.way() == trial.way()) {

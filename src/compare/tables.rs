@@ -2,10 +2,10 @@
 
 use std::io;
 
+use flashlock_analysis::plan::{Plan, Servers};
 use flashlock_lab::server::Database;
 use flashlock_service::store::text;
 use flashlock_trial::final_state::driver_url;
-use flashlock_trial::plan::{Plan, Servers};
 use flashlock_trial::services::ID_MARKER;
 use sqlx::any::{AnyPoolOptions, AnyRow};
 use sqlx::{AnyPool, AssertSqlSafe, Row};
@@ -49,7 +49,7 @@ impl Tables {
             .connect_lazy(&driver_url(url)?);
         Ok(Self {
             pool: pool.map_err(database_error)?,
-            database: plan.database,
+            database: plan.database.family(),
             servers: plan.servers,
         })
     }

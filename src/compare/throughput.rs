@@ -7,13 +7,14 @@ use std::time::Duration;
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{CompareOptions, Deduction, Profile, Trial};
+use flashlock_trial::plan::{Deduction, Trial};
 use flashlock_trial::record::Record;
-use flashlock_trial::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
+use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 use tokio::time::Instant;
 
 use super::deployment::{Deployment, journal_file};
 use super::leg::Leg;
+use super::schedule::{SliceBlock, Slices};
 use super::slice;
 
 /// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
@@ -27,7 +28,7 @@ const LONG_SLICE: Duration = Duration::from_millis(600);
 const SHORT_SLICE: Duration = Duration::from_millis(250);
 
 pub(super) struct Throughput<'a> {
-    pub options: &'a CompareOptions,
+    pub slices: &'a Slices,
     pub out: &'a Path,
     pub deployment: &'a Deployment,
 }
@@ -35,30 +36,26 @@ pub(super) struct Throughput<'a> {
 impl Throughput<'_> {
     /// Runs blocks until `share` of the leg's time is spent.
     pub(super) async fn run(&self, leg: &Leg, share: f64) -> Result<(), LabError> {
-        let options = self.options;
-        let blocks = if leg.is_brief {
-            RANKED_BLOCKS_MIN as u16
-        } else {
-            options.slice_blocks()
-        };
-        let blocks_min = if options.is_budget_named {
+        let blocks = &self.slices.blocks;
+        let blocks_min = if leg.is_strict {
             1
         } else {
             RANKED_BLOCKS_MIN as u16
         };
-        let warm_ups = leg.select(options.warm_up_slices());
+        let warm_ups = self.slices.warm_ups();
         if warm_ups.is_empty() {
             return Ok(());
         }
 
         let mut first_slices = HashMap::new();
-        let progress = leg.progress(text!("progress-throughput"), blocks.into());
-        for block in 0..blocks {
+        let progress = leg.progress(text!("progress-throughput"), blocks.len());
+        for (block, trials) in (0u16..).zip(blocks) {
             if block.is_multiple_of(BLOCKS_PER_RESET) {
-                self.reset(&warm_ups).await?;
+                self.reset(warm_ups).await?;
             }
             let started = Instant::now();
-            self.run_block(leg, block, &mut first_slices).await?;
+            self.run_block(leg, block, trials, &mut first_slices)
+                .await?;
 
             let unavoidable = blocks_min.saturating_sub(block + 1);
             progress.advance_within(leg.time_left(share), unavoidable.into());
@@ -75,11 +72,10 @@ impl Throughput<'_> {
         &self,
         leg: &Leg,
         block: u16,
+        trials: &SliceBlock,
         first_slices: &mut HashMap<String, Duration>,
     ) -> Result<(), LabError> {
-        let options = self.options;
-        let fitting = leg.select(options.fitting_slices(block));
-        for (index, trial) in leg.select(options.slices(block)).into_iter().enumerate() {
+        for (index, trial) in trials.slices.iter().cloned().enumerate() {
             let first = first_slices.get(&trial.name()).copied().unwrap_or_default();
             if self.has_enough(&trial, first) {
                 continue;
@@ -90,7 +86,7 @@ impl Throughput<'_> {
             first_slices.entry(trial.name()).or_insert(took);
 
             // The longer delay follows immediately, so that both meet the machine in the same state.
-            let delayed = fitting.iter().find(|it| it.way() == trial.way());
+            let delayed = trials.fitting.iter().find(|it| it.way() == trial.way());
             if let Some(delayed) = delayed.filter(|_| self.fits_slope(trial, first)) {
                 self.measure(delayed.clone(), &format!("fit-{block:03}"), index)
                     .await?;
@@ -103,15 +99,14 @@ impl Throughput<'_> {
         let is_far_behind =
             trial.deduction() == Some(Deduction::Version) && first_slice > LONG_SLICE;
         let is_precise = usize::from(trial.block) >= RANKED_BLOCKS_MIN && first_slice > SHORT_SLICE;
-        self.options.is_selective() && (is_far_behind || is_precise)
+        self.slices.is_selective && (is_far_behind || is_precise)
     }
 
     fn fits_slope(&self, trial: &Trial, first_slice: Duration) -> bool {
-        let blocks = match self.options.plan.profile {
-            Profile::Quick if first_slice > LONG_SLICE => 1,
-            Profile::Quick => SLOPE_SAMPLES_MIN,
-            // Some configurations run only in every second block.
-            Profile::Standard | Profile::Thorough => 2 * SLOPE_SAMPLES_MIN - 1,
+        let blocks = if first_slice > LONG_SLICE {
+            self.slices.fitted_blocks_if_slow
+        } else {
+            self.slices.fitted_blocks
         };
         !trial.is_twin && usize::from(trial.block) < blocks
     }

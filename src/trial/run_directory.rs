@@ -47,9 +47,6 @@ pub const STEAL_FIELD: &str = "steal_percent";
 pub const TLS_FIELD: &str = "tls";
 /// The copy of the file that `--requirements` named.
 pub const REQUIREMENTS_FILE: &str = "requirements.toml";
-/// The field of `plan.json` that is true until a run on a target has finished. Other runs show that
-/// by the journals of their last stage.
-pub const RUNNING_FIELD: &str = "is_running";
 
 const SQLITE_FILES: [&str; 3] = ["sale.db", "sale.db-shm", "sale.db-wal"];
 

@@ -6,7 +6,7 @@ use flashlock_trial::plan::CROSS_ZONE_RTT_MS;
 
 use super::candidate::{Candidate, Fit};
 use super::ranking::Ranking;
-use super::requirements::SaleRequirements;
+use crate::requirements::SaleRequirements;
 use crate::run::Run;
 
 impl<'a> Ranking<'a> {
@@ -25,7 +25,7 @@ pub(crate) fn with_batched_statements(
     run: &Run,
     requirements: &SaleRequirements,
 ) -> Option<SaleRequirements> {
-    if requirements.extra_statements == 0 || run.extra_statements() > 0 {
+    if requirements.extra_statements == 0 || run.plan.extra_statements > 0 {
         return None;
     }
     let rewritten = SaleRequirements {
@@ -52,9 +52,35 @@ pub(crate) fn advised_sale(run: &Run, requirements: &SaleRequirements) -> SaleRe
 }
 
 impl SaleRequirements {
+    /// Returns the requirements that a reader's own sale ran with, or else the defaults.
+    pub fn of(run: &Run) -> Self {
+        let sale = run.plan.own_sale.as_ref();
+        sale.map(|sale| sale.requirements.clone())
+            .unwrap_or_default()
+    }
+
+    /// Names the fields that describe another load than that of `run`, if that is a reader's own sale.
+    pub(crate) fn differences_from_sale(&self, run: &Run) -> Vec<String> {
+        if !run.is_own_sale() {
+            return Vec::new();
+        }
+        let load = |sale: &Self| {
+            let buyers = sale.buyers.map_or(0.0, f64::from);
+            [
+                ("stock", sale.stock),
+                ("buyers", buyers),
+                ("peak_rate_per_s", sale.peak_rate_per_s),
+            ]
+        };
+        std::iter::zip(load(self), load(&Self::of(run)))
+            .filter(|((_, wanted), (_, measured))| *wanted > 0.0 && wanted != measured)
+            .map(|((name, wanted), _)| format!("{name}={wanted}"))
+            .collect()
+    }
+
     /// Assumes the usual delay between zones unless these requirements or the options of `run` name another.
     pub(crate) fn with_default_delay(mut self, run: &Run) -> Self {
-        let has_own_delay = run.plan["rtt_ms"].is_number() || run.is_own_sale();
+        let has_own_delay = run.plan.conditions.rtt_ms.is_some() || run.is_own_sale();
         if self.rtt_ms.is_none() && !has_own_delay && self.has_simulated_network(run) {
             self.rtt_ms = Some(CROSS_ZONE_RTT_MS);
         }
@@ -63,9 +89,7 @@ impl SaleRequirements {
 
     /// SQLite has no network, and servers that the run did not start have their real one.
     fn has_simulated_network(&self, run: &Run) -> bool {
-        self.database.or(run.product()) != Some(Product::Sqlite)
-            && !run.is_remote()
-            && run.plan["servers"] != "config"
+        self.database.or(run.product()) != Some(Product::Sqlite) && run.plan.is_in_lab()
     }
 }
 

@@ -19,8 +19,8 @@ use flashlock_trial::queueing::PROMPT_S;
 
 pub(crate) use self::fit::{Assessment, Fit};
 pub(crate) use self::rate::{Basis, Speed};
-use super::requirements::{Loss, SaleRequirements};
 use crate::by_id;
+use crate::requirements::{Loss, SaleRequirements};
 use crate::run::{Condition, Expectation, Row, Run};
 
 /// The faults that measure how long sales stop when a server fails.

@@ -6,7 +6,7 @@ use flashlock_trial::queueing::{Demand, MAP_RATES, MAP_UNITS};
 use super::candidate::{Candidate, Fit};
 use super::map::{Effort, map, sale};
 use super::ranking::{Field, Ranking, best_first};
-use super::requirements::{Loss, SaleRequirements};
+use crate::requirements::{Loss, SaleRequirements};
 use crate::run::{Condition, Row, Run};
 
 /// On shared cores, the p99 of one sale varies by about this factor.

@@ -3,12 +3,13 @@
 use std::sync::LazyLock;
 
 use flashlock_service::domain::activity::Booking;
+use flashlock_trial::plan::Transactions;
 use flashlock_trial::queueing::{Demand, MAP_RATES, MAP_UNITS, Margin, PROMPT_S};
 use serde::Serialize;
 
 use super::candidate::{Assessment, Candidate, Fit};
 use super::ranking::{Field, Ranking, best_first};
-use super::requirements::{Loss, SaleRequirements, Transactions};
+use crate::requirements::{Loss, SaleRequirements};
 use crate::run::{Row, Run};
 
 /// The sale of each cell, row by row.

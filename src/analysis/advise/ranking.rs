@@ -7,8 +7,8 @@ use flashlock_document::text::{Text, text};
 use flashlock_trial::plan::{Parameter, Transactions};
 
 use super::candidate::{Assessment, Candidate, Fit};
-use super::requirements::SaleRequirements;
 use crate::by_id;
+use crate::requirements::SaleRequirements;
 use crate::run::{Condition, Row, Run};
 
 /// Among configurations that miss the target, a simpler one may be slower by this factor.

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use super::candidate::Candidate;
 use super::ranking::{Field, Ranking, SIMILAR_WAIT, best_first};
-use super::requirements::SaleRequirements;
+use crate::requirements::SaleRequirements;
 use crate::run::{Condition, Row, Run, Standing};
 
 const LOSER_P99: &str = "loser_p99_ms";

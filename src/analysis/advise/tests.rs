@@ -9,6 +9,7 @@ use flashlock_trial::plan::Variant;
 use serde_json::{Value as Json, json};
 
 use super::*;
+use crate::plan::OwnSale;
 use crate::run::load_run_or_report;
 
 /// Each design with its orders and refusals per second.
@@ -279,7 +280,10 @@ fn only_a_result_within_the_noise_is_repeated() {
             .map(|(design, wait)| sale(design, 1000.0, wait))
             .collect();
         let mut run = run_of(&sales);
-        run.plan["requirements"] = json!(requirements(100.0, 1000.0));
+        run.plan.own_sale = Some(OwnSale {
+            requirements: requirements(100.0, 1000.0),
+            source: String::new(),
+        });
         let chosen: Vec<_> = follow_up::undecided(&run)
             .iter()
             .filter_map(|it| it.variant)
@@ -307,7 +311,7 @@ fn run_with_batch() -> Run {
         row
     });
     let mut run = run_of(&rows);
-    run.plan["rtt_ms"] = 1.into();
+    run.plan.conditions.rtt_ms = Some(1.0);
     for row in &mut run.loads {
         row.processes = 2;
     }

@@ -14,11 +14,12 @@ use super::section::{
     servers_cell, setup, shortlist,
 };
 use crate::advise::{
-    Basis, Candidate, Fit, Ranking, SaleRequirements, Speed, advise_on_sale, advised_sale,
-    assumed_delay, assumption, best_first, compare_command, if_sustained, missing_replication,
-    released, unmeasured, variations, with_batched_statements,
+    Basis, Candidate, Fit, Ranking, Speed, advise_on_sale, advised_sale, assumed_delay, assumption,
+    best_first, compare_command, if_sustained, missing_replication, released, unmeasured,
+    variations, with_batched_statements,
 };
 use crate::by_id;
+use crate::requirements::SaleRequirements;
 use crate::run::Run;
 
 /// The most configurations that the table lists, and the most objections below it.
@@ -316,7 +317,7 @@ mod tests {
         let sqlite = advice(&run, "database = 'sqlite'");
         assert!(sqlite["requirements"]["rtt_ms"].is_null() && sqlite["delay_warning"].is_null());
 
-        run.plan["rtt_ms"] = 5.into();
+        run.plan.conditions.rtt_ms = Some(5.0);
         let note = advice(&run, "stock = 5")["delay_warning"].to_string();
         assert!(note.contains("round trip of 5 ms"), "{note}");
     }

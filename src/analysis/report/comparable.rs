@@ -3,17 +3,12 @@
 use std::collections::BTreeSet;
 
 use flashlock_document::Outcome;
-use flashlock_trial::plan::{
-    ALPHA_FIELD, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, LATENCY_RATE_FIELD, LOCKS_FIELD,
-    PROCESSES,
-};
-use flashlock_trial::run_directory::RUNNING_FIELD;
-use serde_json::Value as Json;
 
 use super::baseline::counterpart;
+use crate::plan::PlanFile;
 use crate::run::Run;
 
-/// The fields of `plan.json` that may differ. Every other one must be equal, so that a new option
+/// The options in `plan.json` that may differ. Every other one must be equal, so that a new option
 /// cannot pass for a change in speed.
 const MAY_DIFFER: &[&str] = &[
     "seed",
@@ -23,19 +18,15 @@ const MAY_DIFFER: &[&str] = &[
     "booking",
     "batch_max",
     "ordinary",
-    LOCKS_FIELD,
+    "locks",
     "only",
     // These decide how often and for how long the rows are measured.
     "profile",
     "blocks",
     "capacity_blocks",
     "time_max_s",
-    ALPHA_FIELD,
-    DEFAULT_BUDGET_FIELD,
-    INTERLEAVED_FIELD,
-    RUNNING_FIELD,
     // Latencies are compared only if the rates that the runs used are equal.
-    LATENCY_RATE_FIELD,
+    "latency_rate",
     // The durability that the servers reported is compared instead.
     "database_durability",
     "lock_durability",
@@ -55,7 +46,7 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
         }
     }
 
-    let mut differences = differing_options(&run.plan, &baseline.plan);
+    let mut differences = differing_options(&run.plan_file, &baseline.plan_file);
     differences.extend(
         MATCHING_HARDWARE
             .iter()
@@ -86,26 +77,13 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
     ))
 }
 
-fn differing_options<'a>(plan: &'a Json, other: &'a Json) -> Vec<&'a str> {
-    let fields = [plan, other].into_iter().filter_map(Json::as_object);
-    let names: BTreeSet<_> = fields.flatten().map(|(name, _)| name.as_str()).collect();
+fn differing_options<'a>(plan: &'a PlanFile, other: &'a PlanFile) -> Vec<&'a str> {
+    let options = plan.options().chain(other.options());
+    let names: BTreeSet<_> = options.map(|(name, _)| name).collect();
     names
         .into_iter()
-        .filter(|name| !MAY_DIFFER.contains(name) && option(plan, name) != option(other, name))
+        .filter(|name| !MAY_DIFFER.contains(name) && plan.option(name) != other.option(name))
         .collect()
-}
-
-/// Returns the value of an option. A plan lacks it if it has its default, or if its release is older.
-fn option(plan: &Json, name: &str) -> Json {
-    let value = match (&plan[name], name) {
-        (Json::Null, "rtt_ms" | "hold_ms" | "extra_statements") => 0.into(),
-        (Json::Null, "processes") => PROCESSES.into(),
-        (Json::Null, "skus") => 1.into(),
-        (Json::Null, "replicated") => false.into(),
-        (value, _) => value.clone(),
-    };
-    // JSON values tell 1 from 1.0.
-    value.as_f64().map_or(value, Json::from)
 }
 
 fn own_buyers(run: &Run) -> Option<usize> {
@@ -124,7 +102,8 @@ fn with_flag(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde::Deserialize;
+    use serde_json::{Value as Json, json};
 
     use super::*;
 
@@ -147,9 +126,10 @@ mod tests {
         ] {
             let mut new = old.clone();
             new[name] = value;
+            let [old, new] = [&old, &new].map(|it| PlanFile::deserialize(it).unwrap());
             let expected = Vec::from_iter(differs.then_some(name));
-            assert_eq!(differing_options(&new, &old), expected, "{new}");
-            assert_eq!(differing_options(&old, &new), expected, "{new}");
+            assert_eq!(differing_options(&new, &old), expected, "{new:?}");
+            assert_eq!(differing_options(&old, &new), expected, "{new:?}");
         }
     }
 }

@@ -40,12 +40,13 @@ pub(super) use self::explanation::{code_reference, description};
 pub(super) use self::notes::{busy_machine, machine_limits, unrecorded_gates};
 pub(super) use self::own_sale::{demand_label, fit_cell, no_choice};
 pub(super) use self::safety::finding_cell;
+use super::WithoutDefaults;
 use crate::advise;
 use crate::run::Run;
 
 /// Lays out the report on `run`, omitting sections without data. `dir` is the run's directory,
 /// which appears in the commands that the report suggests.
-pub(super) fn document(run: &Run, dir: &Path) -> Document {
+pub(super) fn document(run: &Run, dir: &Path, without_defaults: WithoutDefaults) -> Document {
     let dir = shell_word(&dir.display().to_string());
     let map = advise::map(run);
     let mut safety = faults::sections(run);
@@ -88,7 +89,7 @@ pub(super) fn document(run: &Run, dir: &Path) -> Document {
         brief: summary::one_screen(run, &map, &dir),
         chapters,
         citation: citation(
-            command::short_command(run, &dir),
+            command::short_command(run, &dir, without_defaults),
             run.environment.get("machine"),
         ),
     }

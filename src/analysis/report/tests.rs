@@ -66,7 +66,7 @@ fn published(name: &str) -> Run {
 }
 
 fn document(run: &Run) -> Document {
-    super::section::document(run, "run".as_ref())
+    super::section::document(run, "run".as_ref(), std::convert::identity)
 }
 
 /// Returns the labels in each panel of the first chart.
@@ -113,7 +113,7 @@ fn the_conclusion_counts_round_trips_and_has_a_ratio_only_of_ordinary_transactio
         assert_eq!(opening.contains("times the rate"), has_ratio, "{opening}");
     }
     let mut run = published("compare");
-    run.plan["extra_statements"] = 3.into();
+    run.plan.extra_statements = 3;
     assert!(opening(&run).contains("them wait for 10, on any"));
 }
 
@@ -162,7 +162,7 @@ fn a_pause_without_async_booking_is_no_evidence_for_it() {
 fn the_rates_under_a_fixed_delay_are_not_labelled_as_loopback() {
     let mut run = load_run_or_report("../../docs/results/replicated".as_ref()).unwrap();
     for (rtt_ms, label) in [(1.0, "1 ms"), (0.25, "0.25 ms"), (0.0, "loopback")] {
-        run.plan["rtt_ms"] = rtt_ms.into();
+        run.plan.conditions.rtt_ms = Some(rtt_ms);
         assert_eq!(run.headline_condition().label(&run).to_string(), label);
     }
 }

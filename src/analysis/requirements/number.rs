@@ -6,7 +6,7 @@ use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 
 /// The most units, and the most buyers. Each buyer leaves several lines in a journal, which is kept in memory.
-pub(super) const COUNT_MAX: u32 = 1_000_000;
+pub const COUNT_MAX: u32 = 1_000_000;
 const THOUSANDS_SEPARATORS: [char; 3] = [',', '_', ' '];
 
 /// The kind of number that a field takes.

@@ -46,7 +46,7 @@ impl Run {
     /// or else the base and any delay that the run added by default.
     pub fn conditions(&self) -> Vec<Condition> {
         let mut conditions: Vec<_> = self.curves.iter().map(Condition::of).collect();
-        if conditions.is_empty() || !self.plan["vary"].is_object() {
+        if conditions.is_empty() || self.plan.vary.is_none() {
             conditions.push(Condition::BASE);
         }
         let value = |condition: &Condition| condition.0.map_or(-1.0, |(_, value)| value);
@@ -67,7 +67,7 @@ impl Run {
 
     /// Returns the conditions that the summary shows, which leaves out loopback in a default run.
     pub(crate) fn summary_conditions(&self) -> Vec<Condition> {
-        if self.plan["vary"].is_object() {
+        if self.plan.vary.is_some() {
             self.conditions()
         } else {
             vec![self.headline_condition()]
@@ -81,7 +81,7 @@ impl Run {
 
     /// Returns the last condition that was asked for, which excludes a delay added by default.
     pub(crate) fn asked_condition(&self) -> Condition {
-        if self.plan["vary"].is_object() {
+        if self.plan.vary.is_some() {
             self.headline_condition()
         } else {
             Condition::BASE
@@ -95,20 +95,18 @@ impl Run {
 
     /// Returns whether the run started its servers with replicas.
     pub fn is_replicated(&self) -> bool {
-        self.plan["replicated"] == true
+        self.plan.conditions.replicated
     }
 
     /// Returns whether the run is known to have had no replicas. Servers that it did not start may have.
     pub(crate) fn has_single_nodes(&self) -> bool {
-        !self.is_replicated() && self.plan["servers"] != "config" && !self.is_remote()
+        !self.is_replicated() && self.plan.is_in_lab()
     }
 
     /// Returns the latency that was added to each round trip under `condition`.
     pub(crate) fn added_rtt_ms(&self, condition: Condition) -> f64 {
         let varied = condition.value_of(Parameter::RttMs);
-        varied
-            .or_else(|| self.plan["rtt_ms"].as_f64())
-            .unwrap_or_default()
+        varied.or(self.plan.conditions.rtt_ms).unwrap_or_default()
     }
 
     /// Returns the main rows under `condition`, including the A/A run and ordinary transactions.

@@ -2,18 +2,16 @@
 
 use std::sync::LazyLock;
 
-use flashlock_lab::server::Database;
+use flashlock_lab::server::Product;
 use flashlock_platform::facts::Facts;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::fault::{self, Cell, Expect, FaultPlan, Setup};
-use flashlock_trial::plan::{CONTROL, Servers, Workload};
-use flashlock_trial::run_directory::RUNNING_FIELD;
+use flashlock_trial::plan::Workload;
 use flashlock_trial::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
-use serde::Deserialize;
-use serde_json::json;
 
-use super::{Row, Run};
+use super::{Origin, Row, Run};
+use crate::plan::Servers;
 
 /// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
 static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| fault::matrix().collect());
@@ -25,43 +23,32 @@ const FIRST_FAULTS: &str = "holder_pause long_pause long_work long_work_unrenewe
     node_hang redis_down zk_node_deleted zk_leader_kill clock_step clock_step_minority \
     clock_step_service db_restart db_slow release_before_commit read_before_lock constant_token";
 
-/// The options in `plan.json` that decide whether a comparison ends with fault scenarios.
-#[derive(Deserialize)]
-struct ComparisonPlan {
-    database: Database,
-    servers: Servers,
-    vary: Option<serde_json::Value>,
-}
-
 impl Run {
     /// Returns whether the run stopped before it had written all planned journals.
     ///
     /// Missing blocks or stages do not show this, because the time limit may skip them. A
     /// comparison ends with its expiry trials and fault scenarios, so those are checked instead.
     pub(crate) fn is_partial(&self) -> bool {
-        if self.is_in_progress() {
-            return false;
+        match &self.origin {
+            Origin::InProgress | Origin::Other => false,
+            Origin::UnfinishedOnTarget => true,
+            Origin::Faults(plan) => self.faults.len() < self.planned_scenarios(plan),
+            Origin::Comparison | Origin::BuiltIn => !self.is_remote() && self.lacks_last_stage(),
         }
-        if let Ok(plan) = FaultPlan::deserialize(&self.plan) {
-            return self.faults.len() < self.planned_scenarios(&plan);
-        }
-        if self.is_remote() {
-            return self.plan[RUNNING_FIELD] == true;
-        }
-        let Ok(plan) = ComparisonPlan::deserialize(&self.plan) else {
-            return false;
-        };
+    }
 
+    fn lacks_last_stage(&self) -> bool {
+        let plan = &self.plan;
         let has_expiry_trial = self
             .loads
             .iter()
             .any(|row| row.trial.workload() == Workload::Expiry);
         // A plan that names only the control has no expiry trial.
         let has_subject =
-            self.choices().next().is_some() || self.plan["strategies"] != json!([CONTROL]);
+            self.choices().next().is_some() || plan.strategies != [StrategyKind::NoLock];
         let lacks_expiry_trials = has_subject && !has_expiry_trial;
 
-        let plans_faults = plan.database == Database::Postgres
+        let plans_faults = plan.database == Product::Postgres
             && plan.servers != Servers::Config
             && plan.vary.is_none();
         let faults = FaultPlan::holder_pause(self.results.iter().map(Row::kind).collect());

@@ -2,38 +2,31 @@
 
 use flashlock_trial::check::Verdict;
 use flashlock_trial::metrics::steady;
-use flashlock_trial::plan::{LOCKS_FIELD, NamedLock, Workload};
+use flashlock_trial::plan::Workload;
 use flashlock_trial::run_directory::LibraryFacts;
 
 use super::{Row, Run, Standing, THROUGHPUT};
+use crate::plan::NamedLock;
 
 /// A queue has grown if fewer buyers than this had their order when the last one arrived.
 const SERVED_PERCENT_MIN: f64 = 90.0;
 
 impl Run {
-    /// Returns the values of `--lock`.
-    pub(crate) fn planned_locks(&self) -> Vec<NamedLock> {
-        serde_json::from_value(self.plan[LOCKS_FIELD].clone()).unwrap_or_default()
-    }
-
     /// Returns whether the run compares libraries, and none of the service's strategies.
     pub(crate) fn has_only_locks(&self) -> bool {
-        self.plan[LOCKS_FIELD].is_array() && self.choices().next().is_none()
+        !self.plan.locks.is_empty() && self.choices().next().is_none()
     }
 
     /// Returns the main row of each library, in the order of the options.
     pub(crate) fn libraries(&self) -> Vec<&Row> {
-        let row_of = |lock: NamedLock| self.loads.iter().find(|row| row.name == lock.label);
-        self.planned_locks()
-            .into_iter()
-            .filter_map(row_of)
-            .collect()
+        let row_of = |lock: &NamedLock| self.loads.iter().find(|row| row.name == lock.label);
+        self.plan.locks.iter().filter_map(row_of).collect()
     }
 
     /// Returns the rows of the table of locks: the libraries, and the ordinary transactions beside them.
     pub fn lock_rows(&self) -> Vec<&Row> {
         let mut rows = self.libraries();
-        if self.plan[LOCKS_FIELD].is_array() {
+        if !self.plan.locks.is_empty() {
             rows.extend(self.ordinary());
         }
         rows
@@ -94,6 +87,6 @@ impl Run {
         let has_ended = |row: &&Row| {
             row.failure().is_some() || self.with_workload(row, Workload::Crash).is_some()
         };
-        libraries.len() < self.planned_locks().len() || !libraries.iter().all(has_ended)
+        libraries.len() < self.plan.locks.len() || !libraries.iter().all(has_ended)
     }
 }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use flashlock_document::Value;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::metrics::ROUND_TRIP;
-use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, INTERLEAVED_FIELD, Parameter};
+use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Parameter};
 use flashlock_trial::stats::{self, SLOPE_SAMPLES_MIN};
 
 use super::{Condition, Row, Run};
@@ -84,7 +84,7 @@ impl Run {
             .filter(|row| !row.is_batched())?;
         let near = at(delay_ms)?;
         // A sweep has all its delays in each block. Loopback has services and blocks of its own.
-        let shares_blocks = self.plan["vary"].is_object() || self.plan[INTERLEAVED_FIELD] == true;
+        let shares_blocks = self.plan.vary.is_some() || self.plan.interleaves_delays;
         let pairs = far_ms
             .and_then(at)
             .filter(|_| shares_blocks)

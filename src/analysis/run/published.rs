@@ -9,20 +9,18 @@ use flashlock_platform::facts::Facts;
 use flashlock_platform::files::{file_error, read_json};
 use flashlock_trial::check::Verdict;
 use serde::Deserialize;
-use serde_json::Value as Json;
 
 use super::row::StoredRow;
-use super::{Run, THROUGHPUT, assemble, load};
+use super::{Origin, Run, THROUGHPUT, assemble, load};
+use crate::plan::PlanFile;
 
 /// `docs/results/rates.sh` writes this. It has a report for each published deployment, without the
 /// checks that passed.
 const BUILT_IN: &str = include_str!("published.json");
-/// The field of the plan that marks such a report.
-const BUILT_IN_FIELD: &str = "is_built_in";
 
 #[derive(Deserialize)]
 struct Report {
-    plan: Json,
+    plan: PlanFile,
     environment: BTreeMap<String, Facts>,
     validity: Validity,
     results: Vec<StoredRow>,
@@ -71,16 +69,18 @@ pub(crate) fn load_extract(json: &str) -> io::Result<Vec<Run>> {
     let reports: Vec<Report> = serde_json::from_str(json)?;
     reports
         .into_iter()
-        .map(|mut report| {
-            report.plan[BUILT_IN_FIELD] = true.into();
-            restore(report, Verdict::Ok)
+        .map(|report| {
+            Ok(Run {
+                origin: Origin::BuiltIn,
+                ..restore(report, Verdict::Ok)?
+            })
         })
         .collect()
 }
 
 impl Run {
     pub(crate) fn is_built_in(&self) -> bool {
-        self.plan[BUILT_IN_FIELD] == true
+        matches!(self.origin, Origin::BuiltIn)
     }
 }
 
@@ -96,7 +96,7 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
     } = report.validity;
     let is_unvouched = a_a_run.is_none() && passes_a_a_check != Some(true);
 
-    let is_remote = report.plan["target"].is_array();
+    let is_remote = report.plan.plan()?.target.is_some();
     let groups = [
         report.results,
         report.loads,
@@ -123,5 +123,5 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
             rate.interval = None;
         }
     }
-    Ok(assemble(report.plan, report.environment, rows))
+    assemble(report.plan, report.environment, rows)
 }

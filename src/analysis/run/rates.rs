@@ -179,7 +179,7 @@ impl Run {
     fn has_enough_clients(&self, row: &Row) -> bool {
         if row.trial.is_ordinary_batch() {
             // Larger batches gain nothing once each order has round trips of its own.
-            return self.extra_statements() > 0 && fills_pools(row);
+            return self.plan.extra_statements > 0 && fills_pools(row);
         }
         row.is_serial() || fills_pools(row)
     }

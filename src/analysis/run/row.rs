@@ -286,7 +286,7 @@ impl Row {
         self.checks[NO_OVERSELLING].count
     }
 
-    pub(crate) fn has_guard(&self, guard: Guard) -> bool {
+    pub fn has_guard(&self, guard: Guard) -> bool {
         self.trial.guard == guard.to_string()
     }
 

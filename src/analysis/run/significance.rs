@@ -5,7 +5,6 @@
 //! A/A run checks the method: if two identical configurations differ, no difference is trusted.
 
 use flashlock_document::Value;
-use flashlock_trial::plan::ALPHA_FIELD;
 use flashlock_trial::stats::{self, PairedRatio, RANKED_BLOCKS_MIN};
 
 use super::{Condition, Difference, Row, Run, THROUGHPUT};
@@ -128,9 +127,7 @@ impl Run {
             let rows = self.choices().count() + self.lock_rows().len();
             stats::bonferroni(rows.saturating_sub(1))
         };
-        self.plan[ALPHA_FIELD]
-            .as_f64()
-            .unwrap_or_else(of_fixed_blocks)
+        self.plan.significance_level.unwrap_or_else(of_fixed_blocks)
     }
 }
 

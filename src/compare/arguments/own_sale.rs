@@ -1,32 +1,23 @@
 //! Turns requirements into the comparison that runs the reader's own sale.
 
-use std::io;
 use std::path::Path;
 
+use flashlock_analysis::plan::{OwnSale, Plan, Servers};
+use flashlock_analysis::requirements::{COUNT_MAX, SaleRequirements};
 use flashlock_lab::server::Product;
-use flashlock_platform::files::file_error;
 use flashlock_service::domain::activity::{DEFAULT_BATCH_MAX, Guard};
-use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{
-    CROSS_ZONE_RTT_MS, CompareOptions, Conditions, OwnSale, Servers, Variant,
-};
+use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, Conditions, Variant};
 use flashlock_trial::spike::SALE_LIMIT;
-use serde::Deserialize;
-use serde_json::json;
 
-use super::number::COUNT_MAX;
-use super::requirements::SaleRequirements;
-use crate::run::Run;
-
-/// Makes `options` run the sale that `file` describes.
-pub fn plan_own_sale(options: &mut CompareOptions, file: &Path) -> io::Result<()> {
-    let (requirements, source) = SaleRequirements::from_file(file)?;
-    configure(options, &requirements, source)
-        .map_err(|error| file_error(file, io::Error::other(error)))
+/// Makes `plan` run the sale that `file` describes.
+pub(super) fn apply(plan: &mut Plan, file: &Path) -> Result<(), String> {
+    let (requirements, source) =
+        SaleRequirements::from_file(file).map_err(|error| error.to_string())?;
+    configure(plan, &requirements, source).map_err(|error| format!("{}: {error}", file.display()))
 }
 
 fn configure(
-    options: &mut CompareOptions,
+    plan: &mut Plan,
     requirements: &SaleRequirements,
     source: String,
 ) -> Result<(), String> {
@@ -34,9 +25,7 @@ fn configure(
     if stock == 0.0 {
         return Err("stock must be a whole number from 1 to 1,000,000".to_string());
     }
-    let buyers = requirements
-        .buyers
-        .unwrap_or(requirements.demand().buyers as u32);
+    let buyers = requirements.scheduled_buyers();
     if !(1..=COUNT_MAX).contains(&buyers) {
         return Err("buyers must be from 1 to 1,000,000; the default is five per unit".to_string());
     }
@@ -51,27 +40,23 @@ fn configure(
     }
 
     // On servers that the lab does not start, the round-trip time is whatever it is.
-    let is_lab = options.target.is_none() && options.plan.servers == Servers::Lab;
-    if !is_lab && requirements.hold_ms > Some(0.0) {
+    if !plan.is_in_lab() && requirements.hold_ms > Some(0.0) {
         return Err("hold_ms needs --servers lab, and no --target".to_string());
     }
-    let flag = options.conditions.replicated.then_some(true);
-    options.conditions.replicated =
-        agree("replicated", flag, requirements.replicated)? == Some(true);
-    let named = options.is_product_named.then_some(options.product);
-    options.product = agree("database", named, requirements.database)?.unwrap_or_default();
-    if options.target.is_none() {
-        options.conditions = conditions(options, requirements)?;
+    let flag = plan.conditions.replicated.then_some(true);
+    plan.conditions.replicated = agree("replicated", flag, requirements.replicated)? == Some(true);
+    let named = plan.named.database.then_some(plan.database);
+    plan.database = agree("database", named, requirements.database)?.unwrap_or_default();
+    if plan.target.is_none() {
+        plan.conditions = conditions(plan, requirements)?;
     }
 
-    choose_ordinary(options, requirements)?;
+    choose_ordinary(plan, requirements)?;
 
-    let plan = &mut options.plan;
-    plan.database = options.product.family();
     plan.stock = stock as u32;
     plan.rate = Some(rate);
     plan.blocks = 1;
-    plan.guards = vec![Guard::Fence.to_string()];
+    plan.guards = vec![Guard::Fence];
     plan.batch_max = match requirements.batching {
         _ if requirements.is_ordinary() => vec![1],
         Some(false) => vec![1],
@@ -80,51 +65,42 @@ fn configure(
     if plan.strategies.is_empty() {
         plan.strategies = requirements.candidates();
     }
-    options.own_sale = Some(OwnSale {
-        buyers,
-        requirements: json!(requirements),
+    plan.own_sale = Some(OwnSale {
+        requirements: requirements.clone(),
         source,
     });
     Ok(())
 }
 
-fn choose_ordinary(
-    options: &mut CompareOptions,
-    requirements: &SaleRequirements,
-) -> Result<(), String> {
-    if !options.is_ordinary_named {
+fn choose_ordinary(plan: &mut Plan, requirements: &SaleRequirements) -> Result<(), String> {
+    if !plan.named.ordinary {
         let designs = requirements.is_ordinary().then(Variant::candidates);
-        options.ordinary = designs.into_iter().flatten().collect();
-        options
-            .ordinary
+        plan.ordinary = designs.into_iter().flatten().collect();
+        plan.ordinary
             .retain(|design| !design.needs_redis() || requirements.operates("redis"));
-        options
-            .ordinary
+        plan.ordinary
             .retain(|design| *design != Variant::Batch || requirements.batching != Some(false));
-        options.is_ordinary_named = requirements.is_ordinary();
+        plan.named.ordinary = requirements.is_ordinary();
     }
-    if options.ordinary.is_empty() == requirements.is_ordinary() {
+    if plan.ordinary.is_empty() == requirements.is_ordinary() {
         return Err("transactions differs from --ordinary".to_string());
     }
     let named = |count: u8| Some(count).filter(|count| *count > 0);
-    let counts = [options.extra_statements, requirements.extra_statements].map(named);
-    options.extra_statements = agree("extra_statements", counts[0], counts[1])?.unwrap_or(0);
+    let counts = [plan.extra_statements, requirements.extra_statements].map(named);
+    plan.extra_statements = agree("extra_statements", counts[0], counts[1])?.unwrap_or(0);
     Ok(())
 }
 
-fn conditions(
-    options: &CompareOptions,
-    requirements: &SaleRequirements,
-) -> Result<Conditions, String> {
-    let flags = options.conditions;
+fn conditions(plan: &Plan, requirements: &SaleRequirements) -> Result<Conditions, String> {
+    let flags = plan.conditions;
     let mut conditions = Conditions {
         processes: agree("processes", flags.processes, requirements.processes)?,
         skus: agree("skus", flags.skus, requirements.skus)?,
         ..flags
     };
-    if options.plan.servers == Servers::Lab {
+    if plan.servers == Servers::Lab {
         // SQLite has no network.
-        let default_ms = (options.product != Product::Sqlite).then_some(CROSS_ZONE_RTT_MS);
+        let default_ms = (plan.database != Product::Sqlite).then_some(CROSS_ZONE_RTT_MS);
         conditions.rtt_ms = agree("rtt_ms", flags.rtt_ms, requirements.rtt_ms)?.or(default_ms);
         conditions.hold_ms = agree("hold_ms", flags.hold_ms, requirements.hold_ms)?;
     }
@@ -142,65 +118,5 @@ fn agree<T: PartialEq>(
             Err(format!("{name} differs from --{}", name.replace('_', "-")))
         }
         (option, file) => Ok(option.or(file)),
-    }
-}
-
-impl SaleRequirements {
-    /// Returns the requirements that a reader's own sale ran with, or else the defaults.
-    pub fn of(run: &Run) -> Self {
-        Self::deserialize(&run.plan["requirements"]).unwrap_or_default()
-    }
-
-    /// Names the fields that describe another load than that of `run`, if that is a reader's own sale.
-    pub(crate) fn differences_from_sale(&self, run: &Run) -> Vec<String> {
-        if !run.is_own_sale() {
-            return Vec::new();
-        }
-        let load = |sale: &Self| {
-            let buyers = sale.buyers.map_or(0.0, f64::from);
-            [
-                ("stock", sale.stock),
-                ("buyers", buyers),
-                ("peak_rate_per_s", sale.peak_rate_per_s),
-            ]
-        };
-        std::iter::zip(load(self), load(&Self::of(run)))
-            .filter(|((_, wanted), (_, measured))| *wanted > 0.0 && wanted != measured)
-            .map(|((name, wanted), _)| format!("{name}={wanted}"))
-            .collect()
-    }
-
-    fn operates(&self, server: &str) -> bool {
-        self.servers.iter().any(|name| name == server)
-    }
-
-    /// Returns one strategy for each design that could win: the simplest, the fastest in the
-    /// database alone, a gate, and a lock on a server that is already in operation.
-    pub(crate) fn candidates(&self) -> Vec<StrategyKind> {
-        // A comparison needs a strategy, although only the ordinary transactions run the sale.
-        if self.is_ordinary() {
-            return vec![StrategyKind::DbConditionalUpdate];
-        }
-        let locks = [
-            ("redis", StrategyKind::RedisSetNx),
-            ("zookeeper", StrategyKind::Zookeeper),
-            ("etcd", StrategyKind::Etcd),
-            ("redlock", StrategyKind::Redlock),
-        ];
-        let (_, lock) = locks
-            .into_iter()
-            .find(|(server, _)| self.operates(server))
-            .unwrap_or(locks[0]);
-        let second = if self.fairness {
-            StrategyKind::DbForUpdate
-        } else {
-            StrategyKind::DbBuckets
-        };
-        vec![
-            StrategyKind::DbConditionalUpdate,
-            second,
-            StrategyKind::RedisLua,
-            lock,
-        ]
     }
 }

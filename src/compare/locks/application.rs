@@ -3,12 +3,13 @@
 use std::slice::from_ref;
 use std::time::Duration;
 
+use flashlock_analysis::plan::{NamedLock, Plan};
 use flashlock_lab::LabError;
 use flashlock_lab::adapter::Launch;
 use flashlock_lab::adapter::protocol::{Hello, VERSION};
 use flashlock_trial::journal::Answer;
 use flashlock_trial::ordinary::{LibraryReports, LibrarySetup};
-use flashlock_trial::plan::{CompareOptions, NamedLock, Trial};
+use flashlock_trial::plan::Trial;
 use flashlock_trial::record::Record;
 use flashlock_trial::run_directory::{LibraryFacts, add_to_environment};
 use flashlock_trial::suspension::repeat_if_suspended;
@@ -42,8 +43,8 @@ impl Application {
         site: Site<'_>,
         servers: &mut LockServers,
         row: Trial,
+        adapter_warm_up: Duration,
     ) -> Result<Self, LabError> {
-        let options = site.options;
         let service = Service {
             has_jobs: false,
             env: vec![(
@@ -52,8 +53,10 @@ impl Application {
             )],
             ..Service::default()
         };
-        let application = match options.locks.iter().find(|it| it.label == row.way()) {
-            Some(lock) => Self::with_library(site, servers, row, lock, service).await?,
+        let application = match site.plan.locks.iter().find(|it| it.label == row.way()) {
+            Some(lock) => {
+                Self::with_library(site, servers, row, lock, service, adapter_warm_up).await?
+            }
             None => Self {
                 deployment: (site.deployment.beside(service, row.server())).await?,
                 row,
@@ -72,18 +75,18 @@ impl Application {
         row: Trial,
         lock: &NamedLock,
         mut service: Service,
+        warm_up: Duration,
     ) -> Result<Self, LabError> {
-        let options = site.options;
+        let plan = site.plan;
         let lab = site.deployment.lab()?;
         let database = &site.deployment.testbed.servers.nodes[0];
-        let Reachable { nodes, addresses } =
-            servers.get(lab, options, database, lock.backend).await?;
+        let Reachable { nodes, addresses } = servers.get(lab, plan, database, lock.backend).await?;
 
         let reports = LibraryReports(lab.dir.join(format!("lock-{}", lock.label)));
         std::fs::create_dir(&reports.0)?;
         let setup = LibrarySetup {
-            launch: launch(options, lock, addresses)?,
-            warm_up: options.lock_warm_up(),
+            launch: launch(plan, lock, addresses)?,
+            warm_up,
             reports: reports.clone(),
         };
         let setup = serde_json::to_string(&setup).map_err(LabError::other)?;
@@ -166,11 +169,7 @@ impl Application {
     }
 }
 
-fn launch(
-    options: &CompareOptions,
-    lock: &NamedLock,
-    servers: Vec<String>,
-) -> Result<Launch, LabError> {
+fn launch(plan: &Plan, lock: &NamedLock, servers: Vec<String>) -> Result<Launch, LabError> {
     let (program, arguments) = lock.program().map_err(LabError::other)?;
     let hello = Hello {
         protocol: VERSION,
@@ -179,6 +178,6 @@ fn launch(
         lease_ms: REQUESTED_LEASE_MS,
         defaults: true,
     };
-    let timeout = options.reply_timeout;
+    let timeout = plan.reply_timeout;
     Ok(Launch::new(&program, &arguments, hello, timeout)?)
 }

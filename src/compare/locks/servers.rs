@@ -2,11 +2,11 @@
 
 use std::io;
 
+use flashlock_analysis::plan::Plan;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::server::Product;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, LabError, Node};
-use flashlock_trial::plan::CompareOptions;
 use flashlock_trial::testbed::Servers;
 use flashlock_trial::topology::{Layout, Server, Topology};
 
@@ -29,14 +29,14 @@ impl LockServers {
     pub(super) async fn get(
         &mut self,
         lab: &Lab,
-        options: &CompareOptions,
+        plan: &Plan,
         database: &[Node],
         backend: Backend,
     ) -> Result<Reachable, LabError> {
         if let Some((_, known)) = self.0.iter().find(|(it, _)| *it == backend) {
             return known.clone().map_err(LabError::other);
         }
-        let started = start(lab, options, database, backend).await;
+        let started = start(lab, plan, database, backend).await;
         let started = started.map_err(|error| error.to_string());
         self.0.push((backend, started.clone()));
         started.map_err(LabError::other)
@@ -45,22 +45,22 @@ impl LockServers {
 
 async fn start(
     lab: &Lab,
-    options: &CompareOptions,
+    plan: &Plan,
     database: &[Node],
     backend: Backend,
 ) -> Result<Reachable, LabError> {
-    let rtt_ms = options.conditions.rtt_ms.unwrap_or_default();
+    let rtt_ms = plan.conditions.rtt_ms.unwrap_or_default();
     let mut topology = Topology {
         has_latency: rtt_ms > 0.0,
         ..Topology::default()
     };
     let is_database = matches!(
-        (backend, options.product),
+        (backend, plan.database),
         (Backend::Postgres, Product::Postgres)
             | (Backend::Mysql, Product::Mysql | Product::Mariadb)
     );
     if !is_database {
-        topology.servers.push(server(options, backend));
+        topology.servers.push(server(plan, backend));
     }
     let servers = Servers::start(lab, &topology).await?;
     servers.distance.set_round_trip(rtt_ms);
@@ -75,12 +75,12 @@ async fn start(
 
 /// The backend fixes the nodes of Redis, because an adapter must know them. ZooKeeper and etcd follow
 /// `--replicated`.
-fn server(options: &CompareOptions, backend: Backend) -> Server {
+fn server(plan: &Plan, backend: Backend) -> Server {
     let kind = backend.kind();
     let replicas = match backend {
         // The nodes of this set name each other by addresses that have the delay.
         Backend::RedisSentinel => REDIS.replica_set(),
-        _ if backend.has_sessions() && options.conditions.replicated => kind.replica_set(),
+        _ if backend.has_sessions() && plan.conditions.replicated => kind.replica_set(),
         _ => None,
     };
     let mut server = Server {
@@ -90,7 +90,7 @@ fn server(options: &CompareOptions, backend: Backend) -> Server {
     if backend == Backend::Zookeeper {
         server.add_options(ZOOKEEPER_TICK);
     }
-    if let Some(level) = &options.plan.lock_durability {
+    if let Some(level) = &plan.lock_durability {
         server.add_options(kind.keeps(level));
     }
     server

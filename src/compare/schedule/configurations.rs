@@ -1,44 +1,155 @@
-//! The options that add ordinary transactions to a comparison, and their trials.
+//! The configurations that a comparison measures, each as its sell-out trial.
 
-use clap::builder::PossibleValuesParser;
-use flashlock_service::domain::activity::Guard;
+use std::cmp::Reverse;
 
-use super::{Plan, Trial, Variant};
+use flashlock_analysis::plan::Profile;
+use flashlock_service::domain::activity::{Booking, Guard};
+use flashlock_service::domain::strategy::{Feature, Server, StrategyKind};
+use flashlock_trial::plan::{Parameter, Trial, Variant};
 
-/// The value of `--ordinary` that selects no design.
-pub(super) const NONE: &str = "none";
-pub const EXTRA_STATEMENTS_MAX: u8 = 50;
+use super::{Planner, seed_of, shuffled};
 
-#[derive(clap::Args)]
-pub(super) struct OrdinaryOptions {
-    /// Designs to measure as ordinary transactions, which send one statement per round trip. A
-    /// deduction can follow a front, as in flag-buckets (default: 13 designs, or 4 in a quick replicated run, unless --strategies, --rate or --lock is given)
-    #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = names())]
-    pub ordinary: Vec<String>,
-    /// Number of statements that an ordinary transaction runs in addition for each order, just before its inserts
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    #[arg(value_parser = clap::value_parser!(u8).range(..=i64::from(EXTRA_STATEMENTS_MAX)))]
-    pub extra_statements: u8,
-}
+/// The control's largest stock. Lost updates would keep it from selling out a larger one.
+const CONTROL_STOCK_MAX: u32 = 200;
+/// The number of SKUs over which one lock is compared with a lock per SKU.
+const SEVERAL_SKUS: u16 = 8;
 
-fn names() -> PossibleValuesParser {
-    let designs = Variant::ordinary().map(|design| design.to_string());
-    PossibleValuesParser::new(designs.chain([NONE.to_string()]))
-}
+impl Planner {
+    /// Returns the strategies' sell-out trials of a block, including those of a sweep, in random order.
+    pub(super) fn strategy_trials(&self, block: u16) -> Vec<Trial> {
+        let mut trials: Vec<Trial> = self
+            .plan
+            .subjects()
+            .into_iter()
+            .flat_map(|strategy| self.configurations(strategy, block))
+            .collect();
+        let baseline = trials.iter().find(|trial| !self.is_secondary(trial));
+        trials.push(Trial {
+            is_twin: true,
+            ..baseline.unwrap_or(&trials[0]).clone()
+        });
 
-impl OrdinaryOptions {
-    /// Returns the designs that were named, or `None` if the option was not given.
-    pub(super) fn designs(&self) -> Option<Vec<Variant>> {
-        let is_named = |design: &Variant| self.ordinary.contains(&design.to_string());
-        (!self.ordinary.is_empty()).then(|| Variant::ordinary().filter(is_named).collect())
+        trials.extend(self.variants(block));
+
+        if let Some(vary) = &self.plan.vary {
+            let swept: Vec<_> = trials
+                .iter()
+                .filter(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout())
+                .flat_map(|trial| vary.sweep(trial))
+                .collect();
+            trials.extend(swept);
+        }
+
+        shuffled(trials, self.plan.seed, block)
     }
-}
 
-impl Plan {
+    /// Returns a trial for each selected combination of settings that `strategy` supports.
+    fn configurations(&self, strategy: StrategyKind, block: u16) -> Vec<Trial> {
+        let is_control = strategy == StrategyKind::NoLock;
+        let stock = if is_control {
+            self.plan.stock.min(CONTROL_STOCK_MAX)
+        } else {
+            self.plan.stock
+        };
+        // One batch size is enough to show that the control oversells.
+        let batches = if is_control {
+            &self.plan.batch_max[..1]
+        } else {
+            &self.plan.batch_max
+        };
+        let bookings = if strategy.spec().supports(Feature::AsyncBooking) {
+            self.plan.booking.as_slice()
+        } else {
+            &[Booking::Sync]
+        };
+
+        let mut trials = Vec::new();
+        for &booking in bookings {
+            for &batch_max in batches {
+                // The batch size does not apply to async booking, so `quick` runs only one size.
+                if self.plan.profile == Profile::Quick && self.repeats_async(booking, batch_max) {
+                    continue;
+                }
+                for guard in self.guards_of(strategy, block) {
+                    trials.push(Trial {
+                        strategy: strategy.to_string(),
+                        guard: guard.to_string(),
+                        booking,
+                        batch_max,
+                        stock,
+                        ..self.template(block)
+                    });
+                }
+            }
+        }
+        trials
+    }
+
+    /// Returns the guards with which `strategy` runs in `block`.
+    fn guards_of(&self, strategy: StrategyKind, block: u16) -> Vec<Guard> {
+        let mut guards = self.plan.guards.clone();
+
+        // The control must always run without a guard, or it would not oversell. With fencing, its
+        // writers invalidate each other until the sale times out, so that runs at most once.
+        let is_plain_control = strategy == StrategyKind::NoLock
+            && (block > 0 || self.plan.vary.is_some() || !guards.contains(&Guard::None));
+        if is_plain_control || !strategy.spec().supports(Feature::LockSettings) {
+            return vec![Guard::None];
+        }
+
+        // One sell-out trial is enough for a lock that also runs with a guard.
+        let is_brief = self.plan.profile == Profile::Quick || self.plan.has_slices();
+        if is_brief && block > 0 && guards.iter().any(|guard| *guard != Guard::None) {
+            guards.retain(|guard| *guard != Guard::None);
+        }
+        guards
+    }
+
+    /// Returns one trial for each variant of the selected strategies. It has the strongest guard,
+    /// and the smallest batch size, at which contention matters most.
+    pub(super) fn variants(&self, block: u16) -> Vec<Trial> {
+        let trial = |variant: Variant| {
+            let base = self
+                .configurations(variant.strategy(), block)
+                .into_iter()
+                .max_by_key(|trial| (trial.guard_strength(), Reverse(trial.batch_max)))?;
+            Some(Trial {
+                variant: Some(variant),
+                skus: if variant.has_several_skus() {
+                    SEVERAL_SKUS
+                } else {
+                    1
+                },
+                ..base
+            })
+        };
+        Variant::of_strategies()
+            .filter(|variant| self.includes(*variant))
+            .filter_map(trial)
+            .collect()
+    }
+
+    /// A variant never adds a server to a run. The quick profile has only the lock scopes, and only
+    /// in the sweeps that they matter to.
+    fn includes(&self, variant: Variant) -> bool {
+        let subjects = self.plan.subjects();
+        let has_redis = subjects
+            .iter()
+            .any(|kind| kind.spec().server == Some(Server::Redis));
+        let is_swept = variant.has_several_skus()
+            && matches!(
+                self.plan.varied_parameter(),
+                Some(Parameter::Skus | Parameter::HoldMs)
+            );
+        (self.plan.profile != Profile::Quick || is_swept)
+            && subjects.contains(&variant.strategy())
+            && (has_redis || !variant.needs_redis())
+    }
+
     /// Returns the sell-out trials of `design` in a block, including those of a sweep.
     pub(super) fn ordinary_trials(&self, design: Variant, block: u16) -> Vec<Trial> {
         let trial = self.ordinary_trial(design, block);
-        let swept = self.vary.iter().flat_map(|vary| vary.sweep(&trial));
+        let swept = self.plan.vary.iter().flat_map(|vary| vary.sweep(&trial));
         swept.chain([trial.clone()]).collect()
     }
 
@@ -48,7 +159,60 @@ impl Plan {
             variant: Some(design),
             guard: Guard::None.to_string(),
             batch_max: 1,
-            ..self.workload(block)
+            ..self.template(block)
         }
+    }
+
+    /// Returns one trial per strategy except the control, in random order, for the whole-flow and
+    /// expiry trials.
+    ///
+    /// Each uses the strongest selected guard, the largest batch size, and synchronous booking if
+    /// selected. Unless options change them, these are the service's defaults.
+    pub(super) fn default_configurations(&self, block: u16) -> Vec<Trial> {
+        let subjects = self
+            .plan
+            .subjects()
+            .into_iter()
+            .filter(|strategy| *strategy != StrategyKind::NoLock);
+        let is_sync = |trial: &Trial| {
+            trial.booking == Booking::Sync || !self.plan.booking.contains(&Booking::Sync)
+        };
+        let trials: Vec<_> = subjects
+            .filter_map(|strategy| {
+                self.configurations(strategy, block)
+                    .into_iter()
+                    .filter(is_sync)
+                    .max_by_key(|trial| (trial.guard_strength(), trial.batch_max))
+            })
+            .collect();
+        shuffled(trials, self.plan.seed, block)
+    }
+
+    /// Returns the fields that all trials of a block share.
+    fn template(&self, block: u16) -> Trial {
+        Trial {
+            block,
+            database: self.plan.database.family(),
+            stock: self.plan.stock,
+            skus: 1,
+            crowd: self.plan.crowd,
+            rate: self.plan.rate,
+            arrivals: self.plan.arrivals,
+            seed: seed_of(self.plan.seed, block),
+            ..Trial::default()
+        }
+    }
+
+    /// Returns whether async booking also runs with a larger batch size, which behaves the same.
+    pub(super) fn repeats_async(&self, booking: Booking, batch_max: u16) -> bool {
+        booking == Booking::Async && self.plan.batch_max.iter().any(|other| *other > batch_max)
+    }
+
+    /// Returns whether `trial` is an unguarded lock that also runs with a guard. It shows the cost
+    /// of the guard, and is never recommended.
+    pub(super) fn is_secondary(&self, trial: &Trial) -> bool {
+        trial.kind().has_lock()
+            && trial.has_guard(Guard::None)
+            && self.plan.guards.iter().any(|guard| *guard != Guard::None)
     }
 }

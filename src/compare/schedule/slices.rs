@@ -1,18 +1,23 @@
-//! Divides a comparison into sell-out trials, throughput slices and whole-flow trials.
+//! Chooses the slices: short closed loops that measure orders or refusals per second.
+//!
+//! A lock without a guard has a slice in every tenth block if it also runs with one. In a run of 20 or more
+//! fixed blocks, an unbatched lock that also runs batched has one in every second block after the fifth. In
+//! such a run, variants and ordinary transactions have a slice in every second block too.
 
-use std::cmp::Reverse;
+use std::time::Duration;
 
-use flashlock_service::domain::activity::Guard;
-use flashlock_service::domain::strategy::{Server, StrategyKind};
-use rand::SeedableRng;
-use rand::rngs::StdRng;
-use rand::seq::SliceRandom;
+use flashlock_analysis::plan::Profile;
+use flashlock_service::domain::activity::Booking;
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::open_files;
+use flashlock_trial::ordinary::FLAG_LIFETIME;
+use flashlock_trial::plan::{
+    CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Front, Parameter, Transactions, Trial, UNLIMITED_STOCK,
+};
+use flashlock_trial::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
 
-use super::{Parameter, Plan, Profile, Trial, Variant};
-use crate::stats::RANKED_BLOCKS_MIN;
+use super::{Planner, in_leg, shuffled};
 
-/// The stock of a timed trial, which is large enough never to sell out.
-pub const UNLIMITED_STOCK: u32 = 1_000_000;
 /// How long the clients of a slice start new purchases. Short slices keep a block short, so that
 /// all its configurations meet the machine in a similar state.
 const SLICE_MS: u64 = 100;
@@ -23,84 +28,153 @@ const BATCH_SLICE_MS: u64 = 400;
 const SECONDARY_EVERY: u16 = 10;
 /// With at least this many blocks, half of them are enough for the slowest configurations.
 const MANY_BLOCKS: u16 = 20;
-/// The stock of a whole-flow trial, which is enough to keep every step busy at the same time.
-const FLOW_STOCK: u32 = 500;
 
-/// The number of SKUs over which one lock is compared with a lock per SKU.
-const SEVERAL_SKUS: u16 = 8;
+const REFUSAL_BLOCKS: u16 = 3;
+/// Losers who need no database connection of their own take more clients to saturate a design.
+const CLIENTS_FACTOR: u16 = 3;
+/// The winners whose statements are counted.
+const COUNTED_STOCK: u32 = 64;
+/// A larger stock would take long to sell.
+const FLAG_STOCK_MAX: u32 = 1000;
 
-impl Plan {
-    /// Returns one trial for each variant of the selected strategies. It has the strongest guard,
-    /// and the smallest batch size, at which contention matters most.
-    pub(super) fn variants(&self, block: u16) -> Vec<Trial> {
-        let trial = |variant: Variant| {
-            let base = self
-                .configurations(variant.strategy(), block)
-                .into_iter()
-                .max_by_key(|trial| (trial.guard_strength(), Reverse(trial.batch_max)))?;
-            Some(Trial {
-                variant: Some(variant),
-                skus: if variant.has_several_skus() {
-                    SEVERAL_SKUS
-                } else {
-                    1
-                },
-                ..base
-            })
+/// The slices of one leg.
+pub(crate) struct Slices {
+    pub blocks: Vec<SliceBlock>,
+    /// Whether a configuration whose first slice is slow gets fewer than the others.
+    pub is_selective: bool,
+    /// The number of blocks that also fit a configuration's round trips.
+    pub fitted_blocks: usize,
+    /// The same number for a configuration whose first slice is slow.
+    pub fitted_blocks_if_slow: usize,
+}
+
+pub(crate) struct SliceBlock {
+    pub slices: Vec<Trial>,
+    /// The slices with a longer delay. Each runs immediately after that of the same configuration.
+    pub fitting: Vec<Trial>,
+}
+
+impl Slices {
+    /// Returns the slices with which to warm restarted services. They are those of the first block,
+    /// because no other block is sure to have every configuration.
+    pub(crate) fn warm_ups(&self) -> &[Trial] {
+        &self.blocks[0].slices
+    }
+}
+
+impl Planner {
+    pub(super) fn slices_of_leg(&self, blocks: u16, has_latency: bool) -> Slices {
+        let (fitted_blocks, fitted_blocks_if_slow) = match self.plan.profile {
+            Profile::Quick => (SLOPE_SAMPLES_MIN, 1),
+            // Some configurations run only in every second block.
+            Profile::Standard | Profile::Thorough => {
+                (2 * SLOPE_SAMPLES_MIN - 1, 2 * SLOPE_SAMPLES_MIN - 1)
+            }
         };
-        Variant::of_strategies()
-            .filter(|variant| self.includes(*variant))
-            .filter_map(trial)
-            .collect()
-    }
-
-    /// A variant never adds a server to a run. The quick profile has only the lock scopes, and only
-    /// in the sweeps that they matter to.
-    fn includes(&self, variant: Variant) -> bool {
-        let subjects = self.subjects();
-        let has_redis = subjects
-            .iter()
-            .any(|kind| kind.spec().server == Some(Server::Redis));
-        let is_swept = variant.has_several_skus()
-            && matches!(
-                self.varied_parameter(),
-                Some(Parameter::Skus | Parameter::HoldMs)
-            );
-        (self.profile != Profile::Quick || is_swept)
-            && subjects.contains(&variant.strategy())
-            && (has_redis || !variant.needs_redis())
-    }
-
-    /// Returns whether slices measure throughput. An open loop has none to measure, and a sweep
-    /// over the stock needs trials that sell out.
-    pub fn has_slices(&self) -> bool {
-        self.rate.is_none() && self.varied_parameter() != Some(Parameter::Stock)
-    }
-
-    /// Returns the number of blocks of sell-out trials.
-    pub fn sell_out_blocks(&self) -> u16 {
-        if self.has_slices() {
-            self.repetitions()
-        } else {
-            self.blocks
+        let blocks = (0..blocks).map(|block| SliceBlock {
+            slices: in_leg(self.slices(block), has_latency),
+            fitting: in_leg(self.fitting_slices(block), has_latency),
+        });
+        Slices {
+            blocks: blocks.collect(),
+            is_selective: self.plan.is_selective(),
+            fitted_blocks,
+            fitted_blocks_if_slow,
         }
     }
 
-    /// Returns how often the trials run that do not decide the ranking.
-    fn repetitions(&self) -> u16 {
-        self.blocks.min(match self.profile {
-            Profile::Quick => 1,
-            Profile::Standard => 3,
-            Profile::Thorough => 8,
-        })
+    /// Returns the blocks of slices that measure refusals, if this is the leg of the summary's condition.
+    pub(super) fn refusals_of_leg(&self, has_latency: bool) -> Vec<Vec<Trial>> {
+        if in_leg(self.refusal_slices(0), has_latency).is_empty() {
+            return Vec::new();
+        }
+        let refusals = |block| {
+            let slices = self.refusal_slices(block).into_iter();
+            slices
+                .map(|slice| refusal(slice, self.plan.stock))
+                .collect()
+        };
+        (0..self.plan.blocks.min(REFUSAL_BLOCKS))
+            .map(refusals)
+            .collect()
     }
 
-    /// Returns whether `trial` is an unguarded lock that also runs with a guard. It shows the cost
-    /// of the guard, and is never recommended.
-    pub(super) fn is_secondary(&self, trial: &Trial) -> bool {
-        trial.kind().has_lock()
-            && trial.has_guard(Guard::None)
-            && self.guards.iter().any(|guard| *guard != trial.guard)
+    /// Returns the slices of a block, each in its place in a random order.
+    pub(super) fn slices(&self, block: u16) -> Vec<Trial> {
+        if !self.plan.has_slices() {
+            return Vec::new();
+        }
+        let mut slices = self.admit(self.to_slices(self.trials(0), block));
+        slices.retain(|trial| self.plan.is_selective() || !self.skips(trial, block));
+        let delayed = self.delayed(&slices, CROSS_ZONE_RTT_MS);
+        [slices, delayed].concat()
+    }
+
+    /// Returns the slices of a block that only serve to fit the round trips, and to advise on a
+    /// longer delay.
+    pub(super) fn fitting_slices(&self, block: u16) -> Vec<Trial> {
+        if !self.is_ranked() {
+            return Vec::new();
+        }
+        let mut slices = self.to_slices(self.trials(0), block);
+        slices.retain(|trial| !trial.is_twin && (!trial.is_batched() || trial.server().is_none()));
+        self.delayed(&slices, FITTED_RTT_MS)
+    }
+
+    /// Returns the slices whose configurations also get a slice of refusals: those of the summary's
+    /// condition. A sweep and a target take that rate from their sell-out trials.
+    pub(super) fn refusal_slices(&self, block: u16) -> Vec<Trial> {
+        if self.plan.vary.is_some() || self.plan.target.is_some() {
+            return Vec::new();
+        }
+        let mut slices = self.slices(0);
+        slices.retain(|trial| {
+            trial.subject().is_main()
+                && !trial.is_twin
+                && !self.is_secondary(trial)
+                && trial.varied.is_some() == self.plan.adds_cross_zone_rows()
+        });
+        // A strategy's batch sizes share one rate of refusals, so they can take turns.
+        if self.plan.is_selective() && block > 0 {
+            let sizes = &self.plan.batch_max;
+            let turn = sizes[usize::from(block) % sizes.len()];
+            slices.retain(|it| {
+                it.transactions() == Transactions::Ordinary
+                    || it.booking == Booking::Async
+                    || it.batch_max == turn
+            });
+        }
+        self.to_slices(slices, block)
+    }
+
+    /// Repeats the main `slices` at `rtt_ms`, if the run adds delays of its own.
+    fn delayed(&self, slices: &[Trial], rtt_ms: f64) -> Vec<Trial> {
+        slices
+            .iter()
+            .filter(|trial| trial.subject().is_main())
+            .filter(|trial| self.plan.adds_cross_zone_rows() && !self.is_secondary(trial))
+            .map(|trial| Trial {
+                rtt_ms,
+                varied: Some((Parameter::RttMs.to_string(), rtt_ms)),
+                ..trial.clone()
+            })
+            .collect()
+    }
+
+    /// Returns the slices of a block in random order, for those of `trials` that have one in it.
+    pub(super) fn to_slices(&self, mut trials: Vec<Trial>, block: u16) -> Vec<Trial> {
+        trials.retain(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout());
+        trials.retain(|trial| block.is_multiple_of(self.blocks_per_slice(trial)));
+        for trial in &mut trials {
+            trial.block = block;
+            trial.stock = UNLIMITED_STOCK;
+            trial.lasts_ms = Some(if trial.is_ordinary_batch() {
+                BATCH_SLICE_MS
+            } else {
+                SLICE_MS
+            });
+        }
+        shuffled(trials, self.plan.seed, block)
     }
 
     /// Returns in one of how many blocks `trial` has a slice.
@@ -117,105 +191,44 @@ impl Plan {
     /// An unbatched lock needs several slice lengths to serve each client once. Unless it is the
     /// baseline or nothing is batched, that time is better spent on more blocks, once it has enough
     /// for a ranking.
-    pub(super) fn skips(&self, trial: &Trial, block: u16) -> bool {
+    fn skips(&self, trial: &Trial, block: u16) -> bool {
         let is_slow = trial.kind().has_lock()
-            && trial.kind() != self.subjects()[0]
+            && trial.kind() != self.plan.subjects()[0]
             && trial.batch_max == 1
-            && self.batch_max.len() > 1
+            && self.plan.batch_max.len() > 1
             && usize::from(block) >= RANKED_BLOCKS_MIN;
         (is_slow || trial.variant.is_some())
-            && self.blocks >= MANY_BLOCKS
+            && self.plan.blocks >= MANY_BLOCKS
             && !block.is_multiple_of(2)
-    }
-
-    /// Returns the slices of a block in random order, for those of `trials` that have one in it.
-    pub(super) fn slices(&self, mut trials: Vec<Trial>, block: u16) -> Vec<Trial> {
-        trials.retain(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout());
-        trials.retain(|trial| block.is_multiple_of(self.blocks_per_slice(trial)));
-        for trial in &mut trials {
-            trial.block = block;
-            trial.stock = UNLIMITED_STOCK;
-            trial.lasts_ms = Some(if trial.is_ordinary_batch() {
-                BATCH_SLICE_MS
-            } else {
-                SLICE_MS
-            });
-        }
-        trials.shuffle(&mut StdRng::seed_from_u64(self.seed_of(block)));
-        trials
-    }
-
-    /// Returns the whole-flow trials of all blocks. The quick profile has none.
-    pub fn flows(&self) -> Vec<Trial> {
-        if self.profile == Profile::Quick {
-            return Vec::new();
-        }
-        (0..self.repetitions())
-            .flat_map(|block| self.defaults(block))
-            .map(|trial| Trial {
-                is_whole_flow: true,
-                stock: FLOW_STOCK,
-                rate: None,
-                ..trial
-            })
-            .collect()
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::super::tests::plan;
-    use super::*;
-
-    #[test]
-    fn the_quick_profile_measures_batching_and_async_booking() {
-        let plan = plan(&["--strategies=etcd,redis-lua"]).unwrap();
-        let mut names: Vec<_> = plan
-            .slices(plan.trials(0), 2)
-            .iter()
-            .map(Trial::name)
-            .collect();
-        names.sort();
-        let expected = [
-            "etcd + fence",
-            "etcd + fence (again)",
-            "etcd + fence, batch 64",
-            "redis-lua",
-            "redis-lua, batch 64",
-            "redis-lua, batch 64, async",
-        ];
-        assert_eq!(names, expected);
+/// Gives `slice` a stock that is sold before the clock starts. `stock` is that of the sell-out trials.
+fn refusal(slice: Trial, stock: u32) -> Trial {
+    let mut duration = Duration::from_millis(slice.lasts_ms.unwrap_or_default());
+    let mut units = if slice.block == 0 {
+        COUNTED_STOCK.min(stock)
+    } else {
+        1
+    };
+    // Reloading the winners is part of the flag's cost.
+    if slice.front() == Some(Front::Flag) {
+        duration += FLAG_LIFETIME;
+        units = stock.min(FLAG_STOCK_MAX);
     }
-
-    #[test]
-    fn variants_follow_the_profile_the_strategies_and_the_sweep() {
-        let variants = |options: &[&str]| -> Vec<_> {
-            plan(options)
-                .unwrap()
-                .variants(0)
-                .iter()
-                .map(Trial::name)
-                .collect()
-        };
-        assert!(variants(&[]).is_empty());
-        assert!(variants(&["--profile=standard", "--strategies=db-version"]).is_empty());
-        assert_eq!(
-            variants(&["--profile=standard"]).len(),
-            Variant::of_strategies().count()
-        );
-        assert_eq!(
-            variants(&["--vary=skus=1,4"]),
-            [
-                "redis-set-nx+activity-lock + fence",
-                "redis-set-nx+sku-locks + fence"
-            ]
-        );
-    }
-
-    #[test]
-    fn loads_that_slices_cannot_measure_sell_out_in_every_block() {
-        for option in ["--rate=100", "--vary=stock=20,40"] {
-            assert_eq!(plan(&[option, "--blocks=7"]).unwrap().sell_out_blocks(), 7);
-        }
+    let clients = if slice.is_batched()
+        || slice
+            .front()
+            .is_some_and(|it| it.facts().losers_need_connection)
+    {
+        slice.crowd
+    } else {
+        slice.crowd.saturating_mul(CLIENTS_FACTOR)
+    };
+    Trial {
+        crowd: usize::from(clients).min(open_files::requests_max()) as u16,
+        stock: units.max(slice.skus.into()),
+        lasts_ms: Some(duration.as_millis() as u64),
+        ..slice
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use flashlock_service::domain::strategy::StrategyKind;
-
-use super::{
-    Arrivals, CROSS_ZONE_RTT_MS, CompareOptions, Front, Parameter, Purpose, Trial, Workload,
+use flashlock_trial::plan::{
+    Arrivals, CROSS_ZONE_RTT_MS, Front, Parameter, Purpose, Trial, Workload,
 };
-use crate::queueing::{ARRIVALS_S, Demand};
-use crate::stats::RANKED_BLOCKS_MIN;
+use flashlock_trial::queueing::{ARRIVALS_S, Demand};
+
+use super::Planner;
 
 /// The winners fit into the request threads of an ordinary shop, so they block no loser there.
 const STOCK_MAX: u32 = 100;
@@ -23,17 +23,45 @@ const TIME_PER_SALE: Duration = Duration::from_secs(8);
 /// The service's conditional update, with and without its gate.
 const STRATEGIES: [StrategyKind; 2] = [StrategyKind::RedisLua, StrategyKind::DbConditionalUpdate];
 
-impl CompareOptions {
+/// The sales of the spike, and how to make those that check the map.
+pub(crate) struct Spike {
+    pub sales: Vec<Trial>,
+    pub map_checks_max: usize,
+    /// Whether the sales have the delay that a run without conditions adds.
+    adds_delay: bool,
+}
+
+impl Spike {
+    /// Returns the sale that checks `design` in the map's cell for `demand`.
+    pub(crate) fn map_check(&self, design: &Trial, demand: Demand) -> Trial {
+        Trial {
+            block: 0,
+            stock: demand.units as u32,
+            rate: Some(demand.buyers_per_s),
+            load_percent: Workload::Sale(Purpose::MapCheck).load_percent(),
+            ..spike_sale(design, self.adds_delay)
+        }
+    }
+}
+
+impl Planner {
+    pub(super) fn spike(&self) -> Spike {
+        Spike {
+            sales: self.spikes(),
+            map_checks_max: self.map_checks_max(),
+            adds_delay: self.plan.adds_cross_zone_rows(),
+        }
+    }
+
     /// Returns the sales of the spike, under the condition of the summary. There are none if they
     /// would take more than half of the time budget.
-    pub fn spikes(&self) -> Vec<Trial> {
+    pub(super) fn spikes(&self) -> Vec<Trial> {
         let plan = &self.plan;
-        let is_ranked = plan.has_slices() && usize::from(plan.blocks) >= RANKED_BLOCKS_MIN;
-        if !is_ranked
-            || self.favours_outages()
+        if !self.is_ranked()
+            || self.plan.favours_outages()
             || plan.vary.is_some()
-            || self.target.is_some()
-            || self.sets(Parameter::HoldMs)
+            || self.plan.target.is_some()
+            || self.plan.sets(Parameter::HoldMs)
         {
             return Vec::new();
         }
@@ -48,7 +76,7 @@ impl CompareOptions {
         let sales: Vec<_> = finalists
             .iter()
             .filter(has_rival)
-            .map(|trial| self.spike(trial))
+            .map(|trial| spike_sale(trial, plan.adds_cross_zone_rows()))
             .collect();
         if 2 * time_for(sales.len()).as_secs() > plan.time_max_s {
             return Vec::new();
@@ -57,13 +85,13 @@ impl CompareOptions {
     }
 
     /// Returns the part of the time budget that is reserved for the spike and the checks of the map.
-    pub fn spike_time(&self) -> Duration {
+    pub(super) fn spike_time(&self) -> Duration {
         time_for(self.spikes().len() + self.map_checks_max())
     }
 
     /// Returns how many sales may check the map. A run with a smaller spike, or with too little time,
     /// has none.
-    pub fn map_checks_max(&self) -> usize {
+    fn map_checks_max(&self) -> usize {
         let spikes = self.spikes().len();
         let has_time = 2 * time_for(spikes + MAP_CHECKS_MAX).as_secs() <= self.plan.time_max_s;
         if spikes > 0 && has_time && self.plan.stock >= STOCK_MAX {
@@ -72,35 +100,24 @@ impl CompareOptions {
             0
         }
     }
+}
 
-    /// Returns the sale that checks `design` in the map's cell for `demand`.
-    pub fn map_check(&self, design: &Trial, demand: Demand) -> Trial {
-        Trial {
-            block: 0,
-            stock: demand.units as u32,
-            rate: Some(demand.buyers_per_s),
-            load_percent: Workload::Sale(Purpose::MapCheck).load_percent(),
-            ..self.spike(design)
-        }
+fn spike_sale(finalist: &Trial, adds_delay: bool) -> Trial {
+    let stock = finalist.stock.min(STOCK_MAX);
+    let mut trial = Trial {
+        stock,
+        skus: finalist.skus.min(stock as u16),
+        rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
+        arrivals: Arrivals::Poisson,
+        lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
+        load_percent: Workload::Sale(Purpose::Spike).load_percent(),
+        ..finalist.clone()
+    };
+    if adds_delay {
+        trial.rtt_ms = CROSS_ZONE_RTT_MS;
+        trial.varied = Some((Parameter::RttMs.to_string(), CROSS_ZONE_RTT_MS));
     }
-
-    fn spike(&self, finalist: &Trial) -> Trial {
-        let stock = finalist.stock.min(STOCK_MAX);
-        let mut trial = Trial {
-            stock,
-            skus: finalist.skus.min(stock as u16),
-            rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
-            arrivals: Arrivals::Poisson,
-            lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
-            load_percent: Workload::Sale(Purpose::Spike).load_percent(),
-            ..finalist.clone()
-        };
-        if self.adds_cross_zone_rows() {
-            trial.rtt_ms = CROSS_ZONE_RTT_MS;
-            trial.varied = Some((Parameter::RttMs.to_string(), CROSS_ZONE_RTT_MS));
-        }
-        trial
-    }
+    trial
 }
 
 fn is_finalist(trial: &Trial) -> bool {

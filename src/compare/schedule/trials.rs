@@ -1,13 +1,10 @@
-//! Chooses the trials of each stage of a comparison from its options.
+//! Chooses the trials that sell a limited stock, and fits all trials to the run's conditions.
 
-use flashlock_lab::server::Product;
-use flashlock_service::domain::activity::{Booking, Guard};
+use flashlock_analysis::plan::{PROCESSES, Profile};
+use flashlock_service::domain::activity::Guard;
+use flashlock_trial::plan::{CONTROL, Parameter, Transactions, Trial};
 
-use super::{CompareOptions, PROCESSES};
-use crate::plan::{
-    CONTROL, CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Parameter, Servers, Transactions, Trial,
-};
-use crate::stats::RANKED_BLOCKS_MIN;
+use super::Planner;
 
 /// The stock of the control that accompanies a reader's own sale.
 const CONTROL_STOCK: u32 = 100;
@@ -16,14 +13,21 @@ const CONTROL_CLIENTS_MIN: u16 = 16;
 /// A batch has at most the clients of its process. This many times `--crowd` fill the service's two batches, or an
 /// ordinary shop's request threads.
 const BATCH_CROWDS_PER_PROCESS: usize = 2;
+/// The stock of a whole-flow trial, which is enough to keep every step busy at the same time.
+const FLOW_STOCK: u32 = 500;
 
-impl CompareOptions {
-    /// Returns the trials of the plan, followed by the ordinary transactions unless those are in the
+impl Planner {
+    /// Returns the strategies' trials, followed by the ordinary transactions unless those are in the
     /// table of locks.
-    fn trials(&self, block: u16) -> Vec<Trial> {
-        let mut trials = self.plan.trials(block);
-        for design in self.ordinary.iter().filter(|_| self.locks.is_empty()) {
-            trials.extend(self.plan.ordinary_trials(*design, block));
+    pub(super) fn trials(&self, block: u16) -> Vec<Trial> {
+        let mut trials = self.strategy_trials(block);
+        for design in self
+            .plan
+            .ordinary
+            .iter()
+            .filter(|_| self.plan.locks.is_empty())
+        {
+            trials.extend(self.ordinary_trials(*design, block));
         }
         self.with_batch_clients(trials)
     }
@@ -40,24 +44,26 @@ impl CompareOptions {
 
     /// A sweep over the clients keeps its values, and somebody's deployment gets no more load than they asked for.
     fn batch_clients(&self, trial: &Trial) -> u16 {
-        if self.target.is_some() || (trial.varied.is_some() && self.sets(Parameter::Crowd)) {
+        if self.plan.target.is_some()
+            || (trial.varied.is_some() && self.plan.sets(Parameter::Crowd))
+        {
             return trial.crowd;
         }
         let processes = trial
             .processes
-            .or(self.conditions.processes)
+            .or(self.plan.conditions.processes)
             .map_or(PROCESSES, usize::from);
         let clients = usize::from(trial.crowd) * processes * BATCH_CROWDS_PER_PROCESS;
         u16::try_from(clients)
             .unwrap_or(u16::MAX)
-            .min(self.clients_max)
+            .min(self.plan.clients_max)
             .max(trial.crowd)
     }
 
     /// Returns the sell-out trials of a block. A reader's own sale has only the control.
-    pub fn sell_outs(&self, block: u16) -> Vec<Trial> {
+    pub(super) fn sell_outs(&self, block: u16) -> Vec<Trial> {
         let mut trials = self.trials(block);
-        if self.own_sale.is_some() {
+        if self.plan.own_sale.is_some() {
             trials.retain(|trial| trial.strategy == CONTROL && trial.has_guard(Guard::None));
             for control in &mut trials {
                 control.stock = CONTROL_STOCK;
@@ -73,84 +79,34 @@ impl CompareOptions {
         self.admit(trials)
     }
 
-    /// Returns the slices of a block, each in its place in a random order.
-    pub fn slices(&self, block: u16) -> Vec<Trial> {
-        if !self.plan.has_slices() {
-            return Vec::new();
+    /// Returns the number of blocks of sell-out trials.
+    pub(super) fn sell_out_blocks(&self) -> u16 {
+        if self.plan.has_slices() {
+            self.repetitions()
+        } else {
+            self.plan.blocks
         }
-        let mut slices = self.admit(self.plan.slices(self.trials(0), block));
-        slices.retain(|trial| self.is_selective() || !self.plan.skips(trial, block));
-        let delayed = self.delayed(&slices, CROSS_ZONE_RTT_MS);
-        [slices, delayed].concat()
     }
 
-    /// Returns the slices with which to warm restarted services. They are those of the first block,
-    /// because no other block is sure to have every configuration.
-    pub fn warm_up_slices(&self) -> Vec<Trial> {
-        self.slices(0)
-    }
-
-    /// Returns the slices of a block that only serve to fit the round trips, and to advise on a
-    /// longer delay.
-    pub fn fitting_slices(&self, block: u16) -> Vec<Trial> {
-        if !self.plan.has_slices() || usize::from(self.slice_blocks()) < RANKED_BLOCKS_MIN {
-            return Vec::new();
-        }
-        let mut slices = self.plan.slices(self.trials(0), block);
-        slices.retain(|trial| !trial.is_twin && (!trial.is_batched() || trial.server().is_none()));
-        self.delayed(&slices, FITTED_RTT_MS)
-    }
-
-    /// Returns the slices whose configurations also get a slice of refusals: those of the summary's
-    /// condition. A sweep and a target take that rate from their sell-out trials.
-    pub fn refusal_slices(&self, block: u16) -> Vec<Trial> {
-        if self.plan.vary.is_some() || self.target.is_some() {
-            return Vec::new();
-        }
-        let mut slices = self.slices(0);
-        slices.retain(|trial| {
-            trial.subject().is_main()
-                && !trial.is_twin
-                && !self.plan.is_secondary(trial)
-                && trial.varied.is_some() == self.adds_cross_zone_rows()
-        });
-        // A strategy's batch sizes share one rate of refusals, so they can take turns.
-        if self.is_selective() && block > 0 {
-            let sizes = &self.plan.batch_max;
-            let turn = sizes[usize::from(block) % sizes.len()];
-            slices.retain(|it| {
-                it.transactions() == Transactions::Ordinary
-                    || it.booking == Booking::Async
-                    || it.batch_max == turn
-            });
-        }
-        self.plan.slices(slices, block)
-    }
-
-    /// Repeats the main `slices` at `rtt_ms`, if the run adds delays of its own.
-    fn delayed(&self, slices: &[Trial], rtt_ms: f64) -> Vec<Trial> {
-        slices
-            .iter()
-            .filter(|trial| trial.subject().is_main())
-            .filter(|trial| self.adds_cross_zone_rows() && !self.plan.is_secondary(trial))
-            .map(|trial| Trial {
-                rtt_ms,
-                varied: Some((Parameter::RttMs.to_string(), rtt_ms)),
-                ..trial.clone()
-            })
-            .collect()
+    /// Returns how often the trials run that do not decide the ranking.
+    fn repetitions(&self) -> u16 {
+        self.plan.blocks.min(match self.plan.profile {
+            Profile::Quick => 1,
+            Profile::Standard => 3,
+            Profile::Thorough => 8,
+        })
     }
 
     /// Returns one trial of the reader's own sale per candidate, in random order.
-    pub fn own_sales(&self) -> Vec<Trial> {
-        let Some((sale, rate)) = self.own_sale.as_ref().zip(self.plan.rate) else {
+    pub(super) fn own_sales(&self) -> Vec<Trial> {
+        let Some((sale, rate)) = self.plan.own_sale.as_ref().zip(self.plan.rate) else {
             return Vec::new();
         };
-        let buyers = f64::from(sale.buyers);
+        let buyers = f64::from(sale.requirements.scheduled_buyers());
         let lasts_ms = (buyers / rate * 1e3).ceil();
         let mut trials = self.admit(self.trials(0));
         trials.retain(|trial| {
-            trial.transactions() == Transactions::Ordinary || self.ordinary.is_empty()
+            trial.transactions() == Transactions::Ordinary || self.plan.ordinary.is_empty()
         });
         trials.retain(|trial| trial.strategy != CONTROL && !trial.is_twin);
         for trial in &mut trials {
@@ -160,40 +116,31 @@ impl CompareOptions {
         trials
     }
 
-    pub fn flows(&self) -> Vec<Trial> {
-        self.admit(self.plan.flows())
+    /// Returns the whole-flow trials of all blocks. The quick profile has none.
+    pub(super) fn flows(&self) -> Vec<Trial> {
+        if self.plan.profile == Profile::Quick {
+            return Vec::new();
+        }
+        let flows = (0..self.repetitions())
+            .flat_map(|block| self.default_configurations(block))
+            .map(|trial| Trial {
+                is_whole_flow: true,
+                stock: FLOW_STOCK,
+                rate: None,
+                ..trial
+            });
+        self.admit(flows.collect())
     }
 
     /// Returns the configurations of the pause and expiry trials.
-    pub fn defaults(&self) -> Vec<Trial> {
-        self.admit(self.plan.defaults(0))
-    }
-
-    /// Returns the conditions of the fault scenarios, which include a delay that the run adds by default.
-    pub fn fault_conditions(&self) -> Conditions {
-        let is_added = self.adds_cross_zone_rows() && self.plan.has_slices();
-        Conditions {
-            rtt_ms: self
-                .conditions
-                .rtt_ms
-                .or(is_added.then_some(CROSS_ZONE_RTT_MS)),
-            ..self.conditions
-        }
-    }
-
-    /// A run that names no condition shows what a second availability zone would change.
-    pub fn adds_cross_zone_rows(&self) -> bool {
-        self.conditions == Conditions::default()
-            && self.plan.vary.is_none()
-            && self.plan.servers == Servers::Lab
-            && self.product != Product::Sqlite
-            && self.target.is_none()
+    pub(super) fn defaults(&self) -> Vec<Trial> {
+        self.admit(self.default_configurations(0))
     }
 
     /// Applies the conditions, and leaves out what must not run on somebody's deployment: trials
     /// that are meant to oversell, and trials that pay.
     pub(super) fn admit(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
-        if self.target.is_some() {
+        if self.plan.target.is_some() {
             trials.retain(|trial| {
                 let is_unguarded = trial.kind().has_lock() && trial.has_guard(Guard::None);
                 let pays = trial.is_whole_flow || trial.has_checkout();
@@ -201,6 +148,8 @@ impl CompareOptions {
             });
         }
         let trials = trials.into_iter();
-        trials.map(|trial| self.conditions.apply(trial)).collect()
+        trials
+            .map(|trial| self.plan.conditions.apply(trial))
+            .collect()
     }
 }

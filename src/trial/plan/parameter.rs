@@ -1,24 +1,26 @@
-//! Parameter sweeps, as requested with `--vary`.
+//! The parameters of a trial that a comparison can fix or vary.
 
 use std::ops::RangeInclusive;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use strum::VariantNames;
 
 use super::Trial;
 
-/// A parameter sweep, written as `NAME=VALUE,…`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Vary {
-    /// One of `rtt_ms`, `hold_ms`, `crowd`, `stock`, `skus` and `processes`.
-    pub name: String,
-    /// The values at which every strategy runs.
-    pub values: Vec<f64>,
-}
-
 /// A field of [`Trial`] that a sweep can vary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString, VariantNames)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    strum::Display,
+    strum::EnumString,
+    VariantNames,
+    Serialize,
+    Deserialize,
+)]
+#[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Parameter {
     RttMs,
@@ -59,7 +61,7 @@ impl Parameter {
     }
 
     /// A count has no decimal point, because `80.000` could mean 80 or 80,000.
-    pub(super) fn parse(self, text: &str) -> Result<f64, String> {
+    pub fn parse(self, text: &str) -> Result<f64, String> {
         let is_ambiguous = !self.is_duration() && text.contains('.');
         let number = text.trim().parse().ok().filter(|_| !is_ambiguous);
         self.validate(number.unwrap_or(f64::NAN))
@@ -69,7 +71,7 @@ impl Parameter {
         matches!(self, Self::RttMs | Self::HoldMs)
     }
 
-    pub(super) fn set(self, trial: &mut Trial, value: f64) {
+    pub fn set(self, trial: &mut Trial, value: f64) {
         match self {
             Self::RttMs => trial.rtt_ms = value,
             Self::HoldMs => trial.hold_ms = value,
@@ -78,48 +80,6 @@ impl Parameter {
             Self::Skus => trial.skus = value as u16,
             Self::Processes => trial.processes = Some(value as u16),
         }
-    }
-}
-
-impl Vary {
-    pub(super) fn parameter(&self) -> Option<Parameter> {
-        self.name.parse().ok()
-    }
-
-    /// Returns a copy of `base` for each value of the parameter.
-    pub(super) fn sweep(&self, base: &Trial) -> impl Iterator<Item = Trial> {
-        self.values.iter().filter_map(|&value| {
-            let mut trial = base.clone();
-            trial.varied = Some((self.name.clone(), value));
-            self.parameter()?.set(&mut trial, value);
-            Some(trial)
-        })
-    }
-}
-
-impl FromStr for Vary {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (name, values) = text
-            .split_once('=')
-            .ok_or("expected a name and values, such as rtt_ms=0.1,1,10")?;
-        let Ok(parameter) = name.parse::<Parameter>() else {
-            let names = Parameter::VARIANTS.join(", ");
-            return Err(format!("the parameter must be one of {names}"));
-        };
-
-        let mut distinct = Vec::new();
-        for value in values.split(',') {
-            let value = parameter.parse(value)?;
-            if !distinct.contains(&value) {
-                distinct.push(value);
-            }
-        }
-        Ok(Self {
-            name: name.to_string(),
-            values: distinct,
-        })
     }
 }
 

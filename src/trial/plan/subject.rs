@@ -54,7 +54,7 @@ impl<'a> Subject<'a> {
     }
 
     /// Returns the value of [`Trial::guard`] that encodes a library, such as `redisson on redis`.
-    pub(super) fn library_guard(label: &str, backend: Backend) -> String {
+    pub fn library_guard(label: &str, backend: Backend) -> String {
         format!("{label}{BACKEND_SEPARATOR}{backend}")
     }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use flashlock_platform::http::parse_url;
+use serde::{Deserialize, Serialize};
 
 /// The options that `compare` and `check` share.
 #[derive(Clone, Default, clap::Args)]
@@ -21,10 +22,12 @@ pub struct TargetOptions {
 }
 
 /// The processes of one deployment that the lab did not start.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Target {
     /// At least one base URL, without a trailing slash.
     pub urls: Vec<String>,
+    #[serde(skip)]
     pub token: Option<String>,
 }
 

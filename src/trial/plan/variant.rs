@@ -170,13 +170,13 @@ impl Variant {
     }
 
     /// Returns the optional designs of strategies, and their baselines.
-    pub(super) fn of_strategies() -> impl Iterator<Item = Self> {
+    pub fn of_strategies() -> impl Iterator<Item = Self> {
         Self::iter().filter(|variant| variant.design().is_none() && *variant != Self::Library)
     }
 
     /// Returns the ordinary transactions of a default run: each deduction alone, `update-last` behind
     /// a read and behind Lua, and buckets behind each front.
-    pub(crate) fn default_ordinary() -> impl Iterator<Item = Self> {
+    pub fn default_ordinary() -> impl Iterator<Item = Self> {
         Self::iter().filter(|variant| variant.design().is_some_and(Design::is_default))
     }
 
@@ -187,7 +187,7 @@ impl Variant {
     }
 
     /// Returns whether this is a candidate with one conditional update on one row, like the guide's recipes.
-    pub(super) fn is_recipe(self) -> bool {
+    pub fn is_recipe(self) -> bool {
         self.strategy() == StrategyKind::DbConditionalUpdate
             && Self::candidates().any(|it| it == self)
     }
@@ -196,7 +196,7 @@ impl Variant {
         self.facts().needs_redis
     }
 
-    pub(crate) fn has_several_skus(self) -> bool {
+    pub fn has_several_skus(self) -> bool {
         matches!(self, Self::ActivityLock | Self::SkuLocks)
     }
 }

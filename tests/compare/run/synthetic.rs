@@ -253,6 +253,7 @@ impl Report {
                     lang,
                     verbose: false,
                 },
+                flashlock_compare::without_defaults,
             )
             .unwrap(),
             json: report_json(dir),

@@ -11,7 +11,8 @@ use flashlock_trial::spike::{PATIENCE, SALE_LIMIT};
 use serde::Serialize;
 
 use super::Candidate;
-use crate::advise::requirements::SaleRequirements;
+use crate::plan::Servers;
+use crate::requirements::SaleRequirements;
 use crate::run::{Condition, Rate, Rates, Row};
 
 /// The longest predicted wait without `p99_ms`. After this time, requests are refused and retried,
@@ -285,7 +286,7 @@ impl<'a> Candidate<'a> {
     /// Returns whether the reader's network and transaction are at least as fast as those of `sale`.
     fn is_no_slower_than(&self, sale: &Row) -> bool {
         // Servers that the lab did not start have their real delay, whatever the requirements say.
-        let has_real_delay = self.run.plan["servers"] == "config";
+        let has_real_delay = self.run.plan.servers == Servers::Config;
         (has_real_delay || self.rtt_ms() <= self.run.added_rtt_ms(Condition::of(sale)))
             && self.unmeasured_work_ms() == 0.0
             && self.split() == 1.0

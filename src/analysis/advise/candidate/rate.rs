@@ -172,7 +172,7 @@ impl Candidate<'_> {
     fn unmeasured_statements(&self) -> f64 {
         self.requirements
             .extra_statements
-            .saturating_sub(self.run.extra_statements())
+            .saturating_sub(self.run.plan.extra_statements)
             .into()
     }
 
@@ -260,7 +260,7 @@ impl Candidate<'_> {
         let Some(design) = self.row.trial.design().filter(|_| extra > 0.0) else {
             return;
         };
-        let round_trips = ORDER_ROUND_TRIPS + f64::from(self.run.extra_statements());
+        let round_trips = ORDER_ROUND_TRIPS + f64::from(self.run.plan.extra_statements);
         let connections = (self.measured().processes.max(1) * CONNECTIONS_MAX) as f64;
         let contention = design.deduction.facts().contention;
         rates.orders = rates.orders.map_ms(|ms| match contention {

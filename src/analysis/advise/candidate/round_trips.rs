@@ -51,7 +51,7 @@ impl Candidate<'_> {
     pub(super) fn round_trips_per_order(&self, has_standby: bool) -> f64 {
         let trial = &self.measured().trial;
         let trips = self.round_trips(has_standby);
-        let extra = self.run.extra_statements().into();
+        let extra = self.run.plan.extra_statements.into();
         let (own, own_exclusive) = match trial.deduction().map(|it| it.facts().contention) {
             Some(Contention::Whole | Contention::Spread) => (extra, extra),
             Some(Contention::Commit | Contention::Batch) => (extra, 0.0),

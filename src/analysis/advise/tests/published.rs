@@ -147,7 +147,7 @@ fn the_built_in_rates_give_the_advice_of_the_published_reports() {
         let built_in = built_in_run(&sale(deployment)).unwrap();
         assert_eq!(built_in.outcome, Outcome::Held);
         assert_eq!(
-            built_in.plan["seed"], run.plan["seed"],
+            built_in.plan.seed, run.plan.seed,
             "run docs/results/rates.sh"
         );
         for case in 0..CASES {

@@ -3,12 +3,10 @@
 use flashlock_document::Outcome;
 use flashlock_trial::check::{CHECKS, Verdict};
 use flashlock_trial::metrics::{outage, steady};
-use flashlock_trial::plan::{Listing, Purpose, Workload};
+use flashlock_trial::plan::{Listing, Purpose, Transactions, Workload};
 use serde_json::{Value as Json, json};
 
-use crate::advise::{
-    Assessment, Effort, MapCell, Transactions, map, map_of, mixed_map, most_named, released,
-};
+use crate::advise::{Assessment, Effort, MapCell, map, map_of, mixed_map, most_named, released};
 use crate::run::{Condition, NO_OVERSELLING, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
@@ -32,7 +30,7 @@ pub(in crate::report) fn report(run: &Run) -> Json {
         "outcome": run.outcome,
         "conclusion": most_named(&map(run)).last().copied().map(map_cell),
         "validity": validity(run),
-        "plan": run.plan,
+        "plan": run.plan_file,
         "environment": run.environment,
         "results": results,
         "ordinary": ordinary,
@@ -67,10 +65,7 @@ pub(super) fn group_of(row: &Row) -> &'static str {
 /// Returns the fields of a library's main row, extended by the results of its other trials.
 fn lock(run: &Run, row: &Row) -> Json {
     let figure = |workload, name| run.with_workload(row, workload)?.metric(name);
-    let plan = run
-        .planned_locks()
-        .into_iter()
-        .find(|it| it.label == row.name);
+    let plan = run.plan.locks.iter().find(|it| it.label == row.name);
     let load = run.with_workload(row, Workload::Steady);
     let slower = Vec::from_iter(run.slower_locks(row).into_iter().map(|it| &it.name));
     let summary = json!({

@@ -1,15 +1,11 @@
 //! The command line that repeats a run, rebuilt from its plan.
 
-use clap::{Args, Command, FromArgMatches};
 use flashlock_document::shell_word;
-use flashlock_trial::plan::{
-    ALPHA_FIELD, CompareOptions, DEFAULT_BUDGET_FIELD, INTERLEAVED_FIELD, LOCKS_FIELD,
-};
-use flashlock_trial::run_directory::{REQUIREMENTS_FILE, RUNNING_FIELD};
-use serde_json::{Value as Json, json};
+use flashlock_trial::run_directory::REQUIREMENTS_FILE;
+use serde_json::Value as Json;
 
-use crate::advise::SaleRequirements;
-use crate::run::Run;
+use crate::report::WithoutDefaults;
+use crate::run::{Origin, Run};
 
 /// The field of a fault plan that holds the positional arguments of `flashlock faults`.
 const POSITIONAL_FIELD: &str = "only";
@@ -20,15 +16,10 @@ pub(super) fn command(run: &Run, dir: &str) -> String {
 }
 
 /// Returns [`command`] without the options that only repeat a default.
-pub(super) fn short_command(run: &Run, dir: &str) -> String {
+pub(super) fn short_command(run: &Run, dir: &str, without_defaults: WithoutDefaults) -> String {
     let mut options = options(run, dir);
-    if let Some(plan) = plan_of(&options).filter(|_| !run.is_own_sale()) {
-        for index in (0..options.len()).rev() {
-            let option = options.remove(index);
-            if plan_of(&options).as_ref() != Some(&plan) {
-                options.insert(index, option);
-            }
-        }
+    if run.is_comparison() && !run.is_own_sale() {
+        options = without_defaults(options);
     }
     command_line(run, options)
 }
@@ -38,21 +29,16 @@ fn command_line(run: &Run, mut options: Vec<String>) -> String {
     options.join(" ")
 }
 
-/// Returns the plan that `flashlock compare` makes of `options`, unless it rejects them.
-fn plan_of(options: &[String]) -> Option<Json> {
-    let command = CompareOptions::augment_args(Command::new("compare").no_binary_name(true));
-    let matches = command.try_get_matches_from(shlex::split(&options.join(" "))?);
-    let options = CompareOptions::from_arg_matches(&matches.ok()?).ok()?;
-    Some(options.to_json())
-}
-
 /// Returns each option of the run together with its values.
 fn options(run: &Run, dir: &str) -> Vec<String> {
     let mut options = Vec::new();
     if run.is_own_sale() {
         options.push(format!("--requirements {dir}/{REQUIREMENTS_FILE}"));
     }
-    let fields = plan_fields(run).filter(|(name, value)| is_option(run, name, value));
+    let fields = run
+        .plan_file
+        .options()
+        .filter(|(name, value)| is_option(run, name, value));
     options.extend(fields.filter_map(|(name, value)| match run.product() {
         // The plan names only the family.
         Some(product) if name == "database" => Some(format!("--database {product}")),
@@ -67,25 +53,16 @@ fn options(run: &Run, dir: &str) -> Vec<String> {
 /// Returns whether a field of the plan belongs on the command line. Most fields of a reader's own
 /// sale follow from its file.
 fn is_option(run: &Run, name: &str, value: &Json) -> bool {
-    if !run.is_own_sale() {
-        let is_default = (name == "time_max_s" && run.plan[DEFAULT_BUDGET_FIELD] == true)
-            || (name == "blocks" && is_selective(run));
-        return !is_default
-            && ![
-                RUNNING_FIELD,
-                DEFAULT_BUDGET_FIELD,
-                ALPHA_FIELD,
-                INTERLEAVED_FIELD,
-            ]
-            .contains(&name);
-    }
-    let is_in_file = !run.plan["requirements"][name].is_null();
+    let Some(sale) = &run.plan.own_sale else {
+        return true;
+    };
+    let is_in_file = !run.plan_file.option("requirements")[name].is_null();
     match name {
         "database" => !is_in_file && value != "postgres",
         "rtt_ms" | "hold_ms" | "processes" | "skus" | "extra_statements" | "replicated" => {
             !is_in_file
         }
-        "strategies" => *value != json!(SaleRequirements::of(run).candidates()),
+        "strategies" => run.plan.strategies != sale.requirements.candidates(),
         "servers" => value != "lab",
         _ => [
             "ordinary",
@@ -100,20 +77,11 @@ fn is_option(run: &Run, name: &str, value: &Json) -> bool {
 
 /// Returns the subcommand that recorded the run.
 pub(super) fn subcommand(run: &Run) -> &'static str {
-    if run.plan.get(POSITIONAL_FIELD).is_some() {
+    if matches!(run.origin, Origin::Faults(_)) {
         "faults"
     } else {
         "compare"
     }
-}
-
-/// Returns whether the run chose its number of blocks for each configuration.
-pub(super) fn is_selective(run: &Run) -> bool {
-    run.plan[ALPHA_FIELD].is_number()
-}
-
-pub(super) fn plan_fields(run: &Run) -> impl Iterator<Item = (&String, &Json)> {
-    run.plan.as_object().into_iter().flatten()
 }
 
 /// Converts a field of `plan.json` back into a command-line argument, unless it is unset.
@@ -124,7 +92,7 @@ fn to_argument(name: &str, value: &Json) -> Option<String> {
         Json::Bool(true) => Some(flag),
         Json::Number(_) | Json::String(_) => Some(format!("{flag} {}", argument_value(value))),
         Json::Array(values) if values.is_empty() => None,
-        Json::Array(locks) if name == LOCKS_FIELD => {
+        Json::Array(locks) if name == "locks" => {
             let words = |lock: &Json| ["label", "backend", "command"].map(|it| lock[it].clone());
             let options = locks
                 .iter()

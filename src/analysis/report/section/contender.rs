@@ -47,7 +47,7 @@ pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Con
     let mut contenders = Vec::from_iter(designs.chain(libraries));
     contenders.extend(entries(run).iter().map(|entry| service(run, entry)));
     contenders.sort_by_key(|it| it.group);
-    if run.plan["strategies"].as_array().is_some_and(Vec::is_empty) {
+    if run.is_comparison() && run.plan.strategies.is_empty() {
         contenders.retain(|contender| {
             let mut rows = contender.rows();
             contender.group == Group::Control || rows.any(|row| is_usual(run, row, recommended))

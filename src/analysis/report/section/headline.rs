@@ -58,7 +58,7 @@ pub(super) fn differ(run: &Run, row: &Row, other: &Row) -> bool {
 }
 
 fn under_lock(run: &Run) -> u16 {
-    ROUND_TRIPS_UNDER_LOCK + u16::from(run.extra_statements())
+    ROUND_TRIPS_UNDER_LOCK + u16::from(run.plan.extra_statements)
 }
 
 /// Returns `update-last` and the fastest lock around an ordinary transaction, if their checks have passed.

@@ -16,7 +16,7 @@ use crate::run::{Condition, Row, Run};
 
 /// Returns the answer and its tables, if the run has any locks.
 pub(super) fn conclusions(run: &Run) -> Vec<Conclusion> {
-    if run.planned_locks().is_empty() {
+    if run.plan.locks.is_empty() {
         return Vec::new();
     }
     let mut notes = vec![method(run)];

@@ -3,7 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Table, format_number};
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::Front;
+use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::{
     ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE, USABLE_SHARE_IN_JAVA,
 };
@@ -11,7 +11,7 @@ use flashlock_trial::queueing::{
 use super::distinct;
 use super::explanation::{code_reference, description};
 use super::rates::titled;
-use crate::advise::{Check, Effort, Fit, MapCell, Transactions, flag_caveat, map_of, most_named};
+use crate::advise::{Check, Effort, Fit, MapCell, flag_caveat, map_of, most_named};
 use crate::by_id;
 use crate::run::{Row, Run};
 

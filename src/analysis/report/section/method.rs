@@ -4,7 +4,7 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table};
 use flashlock_service::domain::activity::Guard;
 
-use super::command::{command, is_selective, plan_fields};
+use super::command::command;
 use super::notes;
 use crate::by_id;
 use crate::run::{DURABILITY_FIELD, Row, Run};
@@ -34,7 +34,7 @@ pub(super) fn method(run: &Run) -> Section {
     });
     let a_a_ratio = Cell::value(run.a_a_ratio(run.headline_condition()));
 
-    let planned = run.plan["blocks"].as_u64().unwrap_or(0);
+    let planned = run.plan.blocks;
     let completed = run
         .rows_at(run.headline_condition())
         .map(|row| row.trials.max(row.slices))
@@ -66,10 +66,10 @@ pub(super) fn method(run: &Run) -> Section {
     if run.has_slices() {
         note.insert(0, text!("method-slices"));
     }
-    if run.plan["rate"].is_number() && control.is_some_and(|row| row.trial.rate.is_none()) {
+    if run.plan.rate.is_some() && control.is_some_and(|row| row.trial.rate.is_none()) {
         note.push(text!("method-closed-control"));
     }
-    if is_selective(run) {
+    if run.plan.is_selective() {
         note.push(text!("method-selection"));
     }
     if run.faults.iter().any(|row| row.timeline.is_some()) {
@@ -112,7 +112,7 @@ fn results_where(run: &Run, predicate: fn(&Row) -> bool) -> Cell {
 /// Lists the run's options and the settings that the machine and the servers reported.
 pub(super) fn environment(run: &Run) -> Section {
     let mut rows = Vec::new();
-    for (name, value) in plan_fields(run) {
+    for (name, value) in run.plan_file.fields() {
         rows.push(["plan".into(), by_id::field(name), value.to_string().into()]);
     }
     for (server, settings) in &run.environment {

@@ -33,7 +33,7 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
 
     let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
     notes.push(text!("summary-columns"));
-    notes.extend(steady::note(run).filter(|_| run.planned_locks().is_empty()));
+    notes.extend(steady::note(run).filter(|_| run.plan.locks.is_empty()));
     notes.extend(worst_stall(run));
     notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
     notes.extend(setup::batch_clients(run));

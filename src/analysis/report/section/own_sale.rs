@@ -15,9 +15,8 @@ use super::decision::{servers_cell, stall_label};
 use super::explanation::{code_reference, description};
 use super::performance::metrics_table;
 use super::{command, notes, setup};
-use crate::advise::{
-    Candidate, Fit, Ranking, SaleRequirements, assumption, best_first, flag_caveat, variations,
-};
+use crate::advise::{Candidate, Fit, Ranking, assumption, best_first, flag_caveat, variations};
+use crate::requirements::SaleRequirements;
 use crate::run::{Condition, Row, Run, Stall};
 
 pub(super) fn summary(run: &Run, dir: &str) -> Summary {

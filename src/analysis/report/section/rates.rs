@@ -8,7 +8,7 @@ use crate::run::{Condition, Row, Run};
 
 /// Adds the summary's condition to the title of a table, if the run is a sweep.
 pub(super) fn titled(run: &Run, title: Text) -> Text {
-    if run.plan["vary"].is_object() {
+    if run.plan.vary.is_some() {
         Text::list([title, run.headline_condition().label(run)])
     } else {
         title
@@ -17,7 +17,7 @@ pub(super) fn titled(run: &Run, title: Text) -> Text {
 
 /// Returns whether buyers arrived at a fixed rate, so that throughput says nothing.
 pub(super) fn is_open_loop(run: &Run) -> bool {
-    run.plan["rate"].is_number()
+    run.plan.rate.is_some()
 }
 
 /// Shows the throughput, or the median latency of an open loop. A star marks a limit of the processor.

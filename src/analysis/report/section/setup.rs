@@ -17,7 +17,7 @@ use crate::run::{Condition, Row, Run};
 /// Describes the command, the database, the load, the machine and our version, as far as they are recorded.
 pub(super) fn header(run: &Run) -> Text {
     let mut command = format!("flashlock {}", super::command::subcommand(run));
-    if let Some(profile) = run.plan["profile"].as_str() {
+    if let Some(profile) = run.plan_file.option("profile").as_str() {
         command += &format!(" ({profile})");
     }
     let conditions = run.summary_conditions();
@@ -72,8 +72,8 @@ pub(super) fn async_exception<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Op
 pub(in crate::report) fn deployment(run: &Run, conditions: &[Condition]) -> Vec<Text> {
     let rows = representatives(run, conditions);
     let mut facts = Vec::new();
-    if let Some(urls) = run.plan["target"].as_array() {
-        let urls = urls.iter().filter_map(|url| url.as_str());
+    if let Some(target) = &run.plan.target {
+        let urls = target.urls.iter().map(String::as_str);
         facts.push(text!("setup-target", urls = Text::abbreviated(urls, 2)));
     } else {
         facts.extend(database(run));

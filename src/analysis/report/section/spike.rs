@@ -2,12 +2,13 @@
 
 use flashlock_document::text::text;
 use flashlock_document::{Cell, Section, Status, Table};
+use flashlock_trial::plan::Transactions;
 use flashlock_trial::queueing::Waits;
 use flashlock_trial::spike::SPIKE_LIMIT;
 
 use super::map::wait;
 use super::own_sale::{demand_label, load_label, sale_table};
-use crate::advise::{Transactions, map_of};
+use crate::advise::map_of;
 use crate::run::Run;
 
 /// Compares each real sale with the model's prediction.

@@ -7,7 +7,8 @@ use flashlock_trial::check::Verdict;
 use super::contender::{Contender, Group, contenders};
 use super::decision::{self, shortlist};
 use super::{answer, brief, faults, first_chart, locks, map, notes, overview, own_sale, setup};
-use crate::advise::{Field, MapCell, Ranking, SaleRequirements, missing_replication, most_named};
+use crate::advise::{Field, MapCell, Ranking, missing_replication, most_named};
+use crate::requirements::SaleRequirements;
 use crate::run::{Expectation, Row, Run};
 
 /// The most names or objections that the summary lists at once.

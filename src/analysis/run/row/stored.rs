@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use flashlock_document::Value;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::{Finding, Verdict, checks_of};
-use flashlock_trial::plan::{PROCESSES, Trial};
+use flashlock_trial::plan::Trial;
 use flashlock_trial::{journal, metrics};
 use serde::Deserialize;
 
 use super::Row;
+use crate::plan::PROCESSES;
 use crate::run::fault::Confirmation;
 use crate::run::metrics::Samples;
 use crate::run::suspension::Suspensions;

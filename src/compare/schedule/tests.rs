@@ -1,0 +1,215 @@
+//! The trials that options lead to.
+
+use flashlock_service::domain::activity::Guard;
+use flashlock_trial::plan::Variant;
+
+use super::*;
+use crate::arguments::tests::plan;
+
+pub(super) fn planner(arguments: &str) -> Planner {
+    Planner::new(&plan(arguments))
+}
+
+/// The A/A run has the same configuration as the baseline, including its guard.
+#[test]
+fn the_aa_run_repeats_the_baseline() {
+    let planner = planner("--strategies redis-set-nx,db-version --guards fence --batch-max=1");
+    let trials = planner.strategy_trials(0);
+    let repeat = trials.iter().find(|trial| trial.is_twin).unwrap();
+    assert_eq!(repeat.name(), "redis-set-nx + fence (again)");
+    assert_eq!(trials.len(), 4, "the control is included");
+    assert!(
+        trials.iter().any(|trial| trial.name() == CONTROL),
+        "the control has no guard"
+    );
+}
+
+#[test]
+fn the_trial_order_depends_on_seed_and_block() {
+    let order = |seed: &str, block| {
+        let trials = planner(&format!("--seed {seed}")).strategy_trials(block);
+        trials.iter().map(Trial::name).collect::<Vec<_>>()
+    };
+    assert_eq!(order("1", 0), order("1", 0));
+    assert_ne!(order("1", 0), order("1", 1));
+    assert_ne!(order("1", 0), order("2", 0));
+}
+
+#[test]
+fn the_defaults_have_the_strongest_guard_in_any_order() {
+    for guards in ["--guards=fence,lease,none", "--guards=none,fence,lease"] {
+        let planner = planner(&format!("--strategies=redlock --batch-max=64,1 {guards}"));
+        assert_eq!(planner.defaults()[0].name(), "redlock + fence, batch 64");
+    }
+}
+
+#[test]
+fn the_quick_profile_measures_batching_and_async_booking() {
+    let planner = planner("--strategies=etcd,redis-lua");
+    let mut names: Vec<_> = planner
+        .to_slices(planner.strategy_trials(0), 2)
+        .iter()
+        .map(Trial::name)
+        .collect();
+    names.sort();
+    let expected = [
+        "etcd + fence",
+        "etcd + fence (again)",
+        "etcd + fence, batch 64",
+        "redis-lua",
+        "redis-lua, batch 64",
+        "redis-lua, batch 64, async",
+    ];
+    assert_eq!(names, expected);
+}
+
+#[test]
+fn variants_follow_the_profile_the_strategies_and_the_sweep() {
+    let variants = |arguments: &str| -> Vec<_> {
+        planner(arguments)
+            .variants(0)
+            .iter()
+            .map(Trial::name)
+            .collect()
+    };
+    assert!(variants("").is_empty());
+    assert!(variants("--profile=standard --strategies=db-version").is_empty());
+    assert_eq!(
+        variants("--profile=standard").len(),
+        Variant::of_strategies().count()
+    );
+    assert_eq!(
+        variants("--vary=skus=1,4"),
+        [
+            "redis-set-nx+activity-lock + fence",
+            "redis-set-nx+sku-locks + fence"
+        ]
+    );
+}
+
+#[test]
+fn loads_that_slices_cannot_measure_sell_out_in_every_block() {
+    for option in ["--rate=100", "--vary=stock=20,40"] {
+        assert_eq!(
+            planner(&format!("{option} --blocks=7")).sell_out_blocks(),
+            7
+        );
+    }
+}
+
+#[test]
+fn conditions_combine_with_each_other_and_with_a_sweep() {
+    let planner = planner("--rtt-ms 2 --processes 3 --skus 4 --vary hold_ms=5");
+    let trials = [planner.sell_outs(0), planner.slices(0), planner.defaults()].concat();
+    assert!(trials.iter().any(|trial| trial.hold_ms == 5.0));
+    for trial in trials {
+        assert_eq!(
+            (trial.rtt_ms, trial.processes, trial.skus),
+            (2.0, Some(3), 4)
+        );
+    }
+}
+
+#[test]
+fn only_a_run_without_conditions_adds_delayed_rows() {
+    for (arguments, is_added) in [
+        ("", true),
+        ("--database mysql", true),
+        ("--rtt-ms 0", false),
+        ("--hold-ms 5", false),
+        ("--vary crowd=8", false),
+        ("--database sqlite", false),
+        ("--target http://127.0.0.1:1", false),
+    ] {
+        let slices = planner(arguments).slices(0);
+        let has_delay = slices.iter().any(|trial| trial.rtt_ms > 0.0);
+        assert_eq!(has_delay, is_added, "{arguments}");
+    }
+}
+
+#[test]
+fn every_configuration_that_has_a_slice_is_warmed_up() {
+    for arguments in [
+        "",
+        "--profile standard",
+        "--profile standard --blocks 20",
+        "--vary rtt_ms=1,2,5 --blocks 20",
+    ] {
+        for leg in Schedule::new(&plan(arguments)).legs {
+            let slices = leg.slices.unwrap();
+            let warm: Vec<_> = slices.warm_ups().iter().map(Trial::way).collect();
+            assert!(warm.iter().any(|way| way.contains("update-first")));
+
+            for block in &slices.blocks {
+                for trial in block.slices.iter().chain(&block.fitting) {
+                    assert!(warm.contains(&trial.way()), "{arguments}: {}", trial.way());
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn every_batched_design_has_the_same_clients() {
+    for (arguments, clients) in [
+        ("", &[256][..]),
+        ("--processes 3", &[384]),
+        ("--vary crowd=8", &[8, 256]),
+    ] {
+        let mut slices = planner(arguments).slices(0);
+        slices.retain(|it| it.is_batched() && it.rtt_ms == 0.0);
+        slices.sort_by_key(|it| it.crowd);
+        slices.dedup_by_key(|it| it.crowd);
+        assert_eq!(Vec::from_iter(slices.iter().map(|it| it.crowd)), clients);
+    }
+}
+
+#[test]
+fn the_spike_runs_only_finalists_that_have_a_rival() {
+    for (arguments, count) in [
+        ("", 5),
+        ("--profile standard", 5),
+        ("--database mysql --rtt-ms 2", 5),
+        ("--batch-max 1", 3),
+        ("--database sqlite", 2),
+        ("--ordinary read-first,buckets", 2),
+        ("--strategies redis-lua", 0),
+        ("--blocks 1", 0),
+        ("--replicated", 0),
+        ("--time-max-s 30", 0),
+        ("--rate 100", 0),
+        ("--vary skus=1,4", 0),
+        ("--target http://127.0.0.1:1", 0),
+    ] {
+        assert_eq!(planner(arguments).spikes().len(), count, "{arguments}");
+    }
+    for trial in planner("").spikes() {
+        assert_eq!(
+            (trial.stock, trial.buyers(), trial.rtt_ms),
+            (100, Some(5000), 1.0)
+        );
+    }
+}
+
+#[test]
+fn only_the_control_has_concurrent_clients_at_a_fixed_rate() {
+    for (arguments, clients) in [("--rate 60", 64), ("--rate 0.1 --crowd 1", 16)] {
+        let trials = planner(arguments).sell_outs(0).into_iter();
+        let (controls, others): (Vec<_>, Vec<_>) = trials.partition(|it| it.strategy == CONTROL);
+        assert!(!controls.is_empty());
+        for control in controls {
+            assert_eq!((control.rate, control.crowd), (None, clients));
+        }
+        assert!(others.iter().all(|trial| trial.rate.is_some()));
+    }
+}
+
+#[test]
+fn a_target_gets_no_trial_that_pays_or_is_meant_to_oversell() {
+    let planner = planner("--profile standard --target http://127.0.0.1:1");
+    assert!(planner.flows().is_empty());
+    for trial in [planner.sell_outs(0), planner.slices(0)].concat() {
+        assert!(trial.strategy != CONTROL && !trial.has_checkout());
+        assert!(!trial.kind().has_lock() || trial.has_guard(Guard::Fence));
+    }
+}
