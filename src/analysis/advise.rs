@@ -152,14 +152,14 @@ pub fn read_inputs(
 
     let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
     if let Some(other) = faults {
-        run.faults.extend(other.faults);
+        run.add_faults_of(other);
     }
     Ok((run, requirements))
 }
 
 fn load_faults(path: &Path) -> io::Result<Run> {
     let run = load_run_or_report(path)?;
-    if run.faults.is_empty() {
+    if run.faults().is_empty() {
         let message = format!("--faults: {} has no fault scenario", path.display());
         return Err(io::Error::other(message));
     }

@@ -67,7 +67,7 @@ pub fn keep_only_reports(dir: &Path, outcome: Outcome) -> io::Result<()> {
 
 /// Reports are built from journals, so rebuilding them without any would leave them empty.
 fn refuse_to_erase_results(dir: &Path) -> io::Result<()> {
-    let has_results = |run: Run| !run.results.is_empty() || !run.faults.is_empty();
+    let has_results = |run: Run| !run.results().is_empty() || !run.faults().is_empty();
     if !has_journals(dir) && load_run_or_report(dir).is_ok_and(has_results) {
         return Err(io::Error::other(format!(
             "{} has reports but no journals, so they cannot be built again",

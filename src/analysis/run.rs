@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `published` | Restores a run from its `report.json` alone |
 //! | `row`, `metrics`, `value` | Aggregate trials into rows, whose metrics have confidence intervals |
+//! | `group` | Selects rows by their subject and workload |
 //! | `significance`, `saturation`, `model`, `stall` | Decide which row is faster, tell a limit from a lower bound, fit the round trips, and derive the stalls |
 //! | `rates`, `spike`, `locks` | Give the rates that every answer rests on, and list the real sales and the libraries |
 //! | `fault`, `timeline` | Describe the result of a fault scenario, and what each process did |
@@ -18,6 +19,7 @@ mod condition;
 mod coverage;
 mod design;
 mod fault;
+mod group;
 mod label;
 mod locks;
 mod metrics;
@@ -49,12 +51,13 @@ use flashlock_trial::check::Verdict;
 use flashlock_trial::fault::FaultPlan;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use flashlock_trial::plan::{Listing, Purpose, Subject, Variant, Workload};
+use flashlock_trial::plan::{Subject, Variant};
 use flashlock_trial::run_directory::{FAILED_SECTION, LibraryFacts};
 
 pub(crate) use self::condition::Condition;
 pub(crate) use self::design::Design;
 pub(crate) use self::fault::{Expectation, FaultVerdict};
+pub(crate) use self::group::Group;
 pub(crate) use self::metrics::ACCEPTANCE;
 pub use self::metrics::THROUGHPUT;
 pub(crate) use self::model::Model;
@@ -85,16 +88,8 @@ pub struct Run {
     pub(crate) plan_file: PlanFile,
     /// The versions and settings of the machine and each server, from `environment.json`.
     pub environment: BTreeMap<String, Facts>,
-    /// The sell-out trials of every configuration, including the control and the A/A run.
-    pub results: Vec<Row>,
-    /// The steps towards saturation, the capacity ramps, and the latency, whole-flow and order
-    /// expiry trials. The variants and the ordinary transactions are here too, and so are the slices
-    /// that only serve to fit the round trips, the sales of the spike, and the libraries of `--lock`.
-    pub loads: Vec<Row>,
-    /// The trials of the parameter sweep (`--vary`), or those with added latency in a default run.
-    pub curves: Vec<Row>,
-    /// The fault scenarios.
-    pub faults: Vec<Row>,
+    /// These are sorted by their [`Group`].
+    rows: Vec<Row>,
 }
 
 /// What has produced the rows of a run.
@@ -155,10 +150,7 @@ fn assemble(
         plan: plan_file.plan()?,
         plan_file,
         environment,
-        results: Vec::new(),
-        loads: Vec::new(),
-        curves: Vec::new(),
-        faults: Vec::new(),
+        rows,
     };
 
     if run.outcome == Outcome::Held && run.environment.contains_key(FAILED_SECTION) {
@@ -167,42 +159,21 @@ fn assemble(
 
     let version = run.database_fact("version");
     let in_mysql_family = version.map(Product::of_mysql_family);
-    let has_sweep = run.plan.vary.is_some();
-    for mut row in rows {
-        let only_fits = !has_sweep && Condition::of(&row) == Condition::FITTED;
+    for row in &mut run.rows {
         if row.trial.database == Database::Mariadb {
             row.product = in_mysql_family.unwrap_or(row.product);
         }
-        let subject = row.trial.subject();
-        let group = match (row.trial.workload(), subject.listing()) {
-            (Workload::Fault, _) => &mut run.faults,
-            (Workload::Sale(Purpose::Own), _) if subject.is_main() => &mut run.results,
-            (_, Listing::Ordinary | Listing::Locks) => &mut run.loads,
-            (workload, _) if workload.is_load_test() || only_fits => &mut run.loads,
-            _ if row.trial.varied.is_some() => &mut run.curves,
-            (Workload::SellOut, Listing::Results) => &mut run.results,
-            _ => &mut run.loads,
-        };
-        group.push(row);
+        row.group = Group::of(row, &run.plan);
     }
+    run.rows.sort_by_key(|row| row.group);
     run.add_round_trips();
     Ok(run)
 }
 
 impl Run {
-    /// Returns the sell-out trials of every strategy, including the control and the A/A run.
-    pub fn results(&self) -> &[Row] {
-        &self.results
-    }
-
-    /// Returns the fault scenarios.
-    pub fn faults(&self) -> &[Row] {
-        &self.faults
-    }
-
     /// Returns the candidate configurations: the results without the control and the A/A run.
     pub fn choices(&self) -> impl Iterator<Item = &Row> {
-        self.results.iter().filter(|row| row.is_candidate())
+        self.results().iter().filter(|row| row.is_candidate())
     }
 
     /// Returns whether the run can recommend anything. An inconclusive check rules out only its own
@@ -215,7 +186,7 @@ impl Run {
     pub fn ordinary(&self) -> impl Iterator<Item = &Row> {
         Variant::ordinary().filter_map(|design| {
             let mut rows = self
-                .loads
+                .loads()
                 .iter()
                 .filter(|row| !row.trial.workload().is_load_test());
             rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
@@ -266,14 +237,14 @@ impl Run {
 
     /// Returns the results of `row`'s configuration at `load_percent` of its capacity.
     pub fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
-        self.loads
+        self.loads()
             .iter()
             .find(|load| load.trial.load_percent == Some(load_percent) && load.has_setting_of(row))
     }
 
     /// Returns the stepped load ramp that measured the capacity of `row`'s configuration.
     pub fn stairs(&self, row: &Row) -> Option<&Row> {
-        self.loads
+        self.loads()
             .iter()
             .find(|load| load.capacity().is_some() && load.has_setting_of(row))
     }
@@ -297,7 +268,7 @@ impl Run {
 
     /// Returns the fault scenarios with `row`'s strategy, variant and guard.
     pub fn faults_of<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
-        self.faults.iter().filter(|fault| {
+        self.faults().iter().filter(|fault| {
             fault.trial.strategy == row.trial.strategy
                 && fault.trial.variant == row.trial.variant
                 && fault.trial.guard == row.trial.guard
@@ -375,7 +346,7 @@ impl Run {
 
     /// Returns the database that the run used, unless it has no journals.
     pub fn product(&self) -> Option<Product> {
-        let mut rows = self.rows_without_faults().chain(&self.faults);
+        let mut rows = self.rows().iter();
         rows.next().map(|row| row.product)
     }
 
@@ -420,12 +391,7 @@ impl Run {
 
     /// Returns whether slices measured the throughput.
     pub fn has_slices(&self) -> bool {
-        self.results.iter().any(|row| row.slices > 0)
-    }
-
-    /// Returns every row except the fault scenarios.
-    pub fn rows_without_faults(&self) -> impl Iterator<Item = &Row> {
-        self.results.iter().chain(&self.loads).chain(&self.curves)
+        self.results().iter().any(|row| row.slices > 0)
     }
 
     /// Returns the scenarios of `row` in which an independent observation confirmed the fault.

@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use super::*;
 use crate::plan::OwnSale;
-use crate::run::load_run_or_report;
+use crate::run::{Group, load_run_or_report};
 
 /// Each design with its orders and refusals per second.
 const RATES: [(Variant, f64, f64); 5] = [
@@ -229,7 +229,9 @@ fn noisy_refusals_cannot_put_a_slower_strategy_on_the_map() {
             strategy("db-conditional-update", 1000.0, 3000.0),
             strategy("db-for-update", orders, 20_000.0),
         ]);
-        run.results.append(&mut run.loads);
+        for row in run.rows_mut() {
+            row.group = Group::Results;
+        }
         assert_eq!(
             map(&run)
                 .iter()
@@ -312,7 +314,7 @@ fn run_with_batch() -> Run {
     });
     let mut run = run_of(&rows);
     run.plan.conditions.rtt_ms = Some(1.0);
-    for row in &mut run.loads {
+    for row in run.rows_mut() {
         row.processes = 2;
     }
     run

@@ -115,7 +115,7 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
         note.push(text!("baseline-other-clients"));
     }
 
-    if run.loads.iter().any(|row| has_other_rate(row, baseline)) {
+    if run.loads().iter().any(|row| has_other_rate(row, baseline)) {
         note.push(text!("steady-other-rate"));
     }
 
@@ -152,7 +152,7 @@ pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
 /// Returns whether `baseline` ran the steady load of `row` at another rate, on which latency depends.
 pub(super) fn has_other_rate(row: &Row, baseline: &Run) -> bool {
     let differs = |old: &Row| old.name == row.name && old.trial.rate != row.trial.rate;
-    row.trial.workload() == Workload::Steady && baseline.loads.iter().any(differs)
+    row.trial.workload() == Workload::Steady && baseline.loads().iter().any(differs)
 }
 
 /// Returns whether `baseline` ran the closed loop of `row` with another number of clients, as earlier releases did

@@ -43,11 +43,11 @@ struct Entry {
 
 /// Returns the result and the timeline of each fault scenario in the run directory `dir`.
 pub fn of_faults(dir: &Path) -> io::Result<Vec<Excerpt>> {
-    let mut run = load(dir)?;
+    let run = load(dir)?;
+    let mut rows = Vec::from_iter(run.faults());
     // The failure comes before its remedy.
-    run.faults
-        .sort_by_key(|row| (row.has_guard(Guard::Fence), row.has_guard(Guard::Lease)));
-    let excerpts = run.faults.iter().enumerate().map(|(index, row)| {
+    rows.sort_by_key(|row| (row.has_guard(Guard::Fence), row.has_guard(Guard::Lease)));
+    let excerpts = rows.iter().enumerate().map(|(index, row)| {
         let verdict = faults::verdict_cell(index, row);
         Excerpt::new(&faults::scenario(index, row), Some(&verdict))
     });

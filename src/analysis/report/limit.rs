@@ -79,7 +79,7 @@ impl Limit {
     /// Tests the condition on each row that it names. Fails if it cannot be evaluated at all.
     pub(super) fn check(&self, run: &Run, baseline: Option<&Run>) -> Result<Findings, String> {
         let source = &self.source;
-        let rows = run.results.iter().chain(&run.loads);
+        let rows = run.results().iter().chain(run.loads());
         let mut findings = Findings::default();
         let mut is_measured = false;
 
@@ -155,7 +155,7 @@ impl Limit {
     /// Returns whether only the baseline has the kind of trial that measures the metric, as when
     /// its profile measured the latency of more configurations.
     fn is_unplanned(&self, run: &Run, baseline: &Run) -> bool {
-        baseline.loads.iter().any(|old| {
+        baseline.loads().iter().any(|old| {
             self.applies_to(old)
                 && old.figure(self.metric).is_some()
                 && counterpart(old, run).is_none()

@@ -149,7 +149,7 @@ fn the_terminals_table_has_the_rate_of_each_library() {
 fn a_pause_without_async_booking_is_no_evidence_for_it() {
     let run = published("compare");
     let faults = |booking| {
-        let mut rows = run.results.iter();
+        let mut rows = run.results().iter();
         let row =
             rows.find(|it| it.kind() == StrategyKind::RedisLua && it.trial.booking == booking);
         run.confirmed_faults(row.unwrap()).count()

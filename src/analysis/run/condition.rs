@@ -45,7 +45,7 @@ impl Run {
     /// Returns the conditions that the report is about, in ascending order: the values of a sweep,
     /// or else the base and any delay that the run added by default.
     pub fn conditions(&self) -> Vec<Condition> {
-        let mut conditions: Vec<_> = self.curves.iter().map(Condition::of).collect();
+        let mut conditions: Vec<_> = self.curves().iter().map(Condition::of).collect();
         if conditions.is_empty() || self.plan.vary.is_none() {
             conditions.push(Condition::BASE);
         }
@@ -116,7 +116,7 @@ impl Run {
     }
 
     fn main_rows(&self) -> impl Iterator<Item = &Row> {
-        let others = self.loads.iter().filter(|row| {
+        let others = self.loads().iter().filter(|row| {
             let is_main = match row.trial.subject().listing() {
                 Listing::Ordinary => true,
                 Listing::Locks => false,
@@ -124,7 +124,7 @@ impl Run {
             };
             is_main && !row.trial.workload().is_load_test()
         });
-        self.results.iter().chain(&self.curves).chain(others)
+        self.results().iter().chain(self.curves()).chain(others)
     }
 
     /// Returns the measurement of `row`'s configuration under `condition`.

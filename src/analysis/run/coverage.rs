@@ -32,17 +32,14 @@ impl Run {
         match &self.origin {
             Origin::InProgress | Origin::Other => false,
             Origin::UnfinishedOnTarget => true,
-            Origin::Faults(plan) => self.faults.len() < self.planned_scenarios(plan),
+            Origin::Faults(plan) => self.faults().len() < self.planned_scenarios(plan),
             Origin::Comparison | Origin::BuiltIn => !self.is_remote() && self.lacks_last_stage(),
         }
     }
 
     fn lacks_last_stage(&self) -> bool {
         let plan = &self.plan;
-        let has_expiry_trial = self
-            .loads
-            .iter()
-            .any(|row| row.trial.workload() == Workload::Expiry);
+        let has_expiry_trial = self.rows_with(Workload::Expiry).next().is_some();
         // A plan that names only the control has no expiry trial.
         let has_subject =
             self.choices().next().is_some() || plan.strategies != [StrategyKind::NoLock];
@@ -51,7 +48,7 @@ impl Run {
         let plans_faults = plan.database == Product::Postgres
             && plan.servers != Servers::Config
             && plan.vary.is_none();
-        let faults = FaultPlan::holder_pause(self.results.iter().map(Row::kind).collect());
+        let faults = FaultPlan::holder_pause(self.results().iter().map(Row::kind).collect());
         // Releases that did not record the number ran these scenarios only on PostgreSQL.
         let unrecorded = || {
             if plans_faults {
@@ -60,9 +57,10 @@ impl Run {
                 0
             }
         };
-        let lacks_faults = self.faults.len() < self.recorded_scenarios().unwrap_or_else(unrecorded);
+        let lacks_faults =
+            self.faults().len() < self.recorded_scenarios().unwrap_or_else(unrecorded);
 
-        self.results.is_empty() || lacks_expiry_trials || lacks_faults || self.lacks_crashes()
+        self.results().is_empty() || lacks_expiry_trials || lacks_faults || self.lacks_crashes()
     }
 
     /// Returns how many scenarios `plan` selected when it ran. The matrix may have grown since.
@@ -89,8 +87,8 @@ impl Run {
 
     /// Returns the file names of the journals that are truncated or have an unreadable line.
     pub(crate) fn damaged_journals(&self) -> Vec<&str> {
-        self.rows_without_faults()
-            .chain(&self.faults)
+        self.rows()
+            .iter()
             .flat_map(|row| &row.damaged_journals)
             .map(String::as_str)
             .collect()

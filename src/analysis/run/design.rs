@@ -24,7 +24,7 @@ impl Run {
 
     fn design_rows(&self) -> impl Iterator<Item = &Row> {
         let is_design = |row: &&Row| matches!(row.trial.subject(), Subject::Variant(..));
-        let variants = self.loads.iter().filter(is_design);
+        let variants = self.loads().iter().filter(is_design);
         self.choices().chain(variants)
     }
 

@@ -19,7 +19,7 @@ impl Run {
 
     /// Returns the main row of each library, in the order of the options.
     pub(crate) fn libraries(&self) -> Vec<&Row> {
-        let row_of = |lock: &NamedLock| self.loads.iter().find(|row| row.name == lock.label);
+        let row_of = |lock: &NamedLock| self.loads().iter().find(|row| row.name == lock.label);
         self.plan.locks.iter().filter_map(row_of).collect()
     }
 
@@ -40,13 +40,13 @@ impl Run {
 
     /// Returns the trials of `row`'s configuration with `workload`.
     pub(crate) fn with_workload(&self, row: &Row, workload: Workload) -> Option<&Row> {
-        let mut loads = self.loads.iter();
-        loads.find(|load| load.trial.workload() == workload && load.has_setting_of(row))
+        self.rows_with(workload)
+            .find(|load| load.has_setting_of(row))
     }
 
     /// Returns every row of a configuration in the table of locks, including `row` itself.
     pub(crate) fn all_workloads<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
-        self.loads.iter().filter(|load| load.has_setting_of(row))
+        self.loads().iter().filter(|load| load.has_setting_of(row))
     }
 
     /// Returns the worst verdict on any trial of a row in the table of locks.

@@ -11,7 +11,7 @@ use flashlock_trial::metrics::ROUND_TRIP;
 use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Parameter};
 use flashlock_trial::stats::{self, SLOPE_SAMPLES_MIN};
 
-use super::{Condition, Row, Run};
+use super::{Condition, Group, Row, Run};
 
 /// The name of the metric for the slope of the line.
 const ROUND_TRIPS: &str = "round_trips_per_order";
@@ -116,7 +116,8 @@ impl Run {
             .chain(self.ordinary())
             .filter_map(|row| Some((row.name.clone(), self.model(row)?.round_trips)))
             .collect();
-        for row in self.results.iter_mut().chain(&mut self.loads) {
+        let rows = self.rows.iter_mut();
+        for row in rows.filter(|row| matches!(row.group, Group::Results | Group::Loads)) {
             if let Some(count) = counts.get(&row.name) {
                 row.figures
                     .insert(ROUND_TRIPS, Value::without_interval(*count));

@@ -26,6 +26,7 @@ use serde::{Serialize, Serializer};
 use strum::IntoEnumIterator;
 
 pub(super) use self::stored::StoredRow;
+use super::Group;
 use super::fault::{Confirmation, add_violations};
 use super::metrics::{ACCEPTANCE, Metrics, Samples, THROUGHPUT};
 use super::suspension::Suspensions;
@@ -57,6 +58,8 @@ pub struct Row {
     /// The database, as far as the run's environment tells MariaDB from MySQL.
     #[serde(skip)]
     pub(crate) product: Product,
+    #[serde(skip)]
+    pub(crate) group: Group,
     /// The number of throughput slices.
     pub(crate) slices: usize,
     /// Whether a trial or a slice is void.
@@ -201,6 +204,7 @@ impl Row {
             void: histories.len() - valid().count(),
             retries: retried.len(),
             product: first.trial.database.into(),
+            group: Group::default(),
             slices: order_slices,
             is_disturbed: all.iter().any(History::is_void),
             suspensions: Suspensions::of(retried, &all[retried.len()..]),

@@ -24,11 +24,9 @@ pub(crate) struct Saturation<'a> {
 impl Run {
     /// Returns `None` unless the run raised the clients of `row`'s configuration and condition.
     pub(crate) fn saturation<'a>(&'a self, row: &'a Row) -> Option<Saturation<'a>> {
-        let is_step = |step: &&Row| {
-            step.trial.workload() == Workload::SaturationStep && step.has_setting_of(row)
-        };
+        let steps = self.rows_with(Workload::SaturationStep);
         let mut steps: Vec<_> = std::iter::once(row)
-            .chain(self.loads.iter().filter(is_step))
+            .chain(steps.filter(|step| step.has_setting_of(row)))
             .filter_map(|step| Some((step, step.intake()?)))
             .collect();
         steps.sort_by_key(|(step, _)| step.trial.crowd);

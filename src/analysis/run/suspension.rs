@@ -40,7 +40,7 @@ impl Run {
     /// Returns `None` if no trial was suspended.
     pub(crate) fn suspensions(&self) -> Option<Suspensions> {
         let mut all = Suspensions::default();
-        for row in self.rows_without_faults().chain(&self.faults) {
+        for row in self.rows().iter() {
             all.repeated_trials += row.suspensions.repeated_trials;
             all.dropped_trials += row.suspensions.dropped_trials;
             all.longest_s = all.longest_s.max(row.suspensions.longest_s);

@@ -275,7 +275,7 @@ impl<'a> Candidate<'a> {
     }
 
     fn real_sales(&self) -> impl Iterator<Item = &'a Row> {
-        self.run.loads.iter().filter(|sale| {
+        self.run.loads().iter().filter(|sale| {
             sale.trial.workload().checks_model()
                 && sale.has_configuration_of(self.row)
                 && !sale.is_disturbed

@@ -6,7 +6,7 @@ use flashlock_lab::server::Database;
 use flashlock_service::domain::activity::Booking;
 use serde::{Serialize, Serializer};
 
-use super::json::group_of;
+use super::json::array_of;
 use crate::run::Run;
 
 #[derive(Serialize)]
@@ -43,34 +43,23 @@ impl Serialize for Inert<'_> {
 
 pub(in crate::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    for (group, rows) in [
-        ("results", &run.results),
-        ("loads", &run.loads),
-        ("curves", &run.curves),
-        ("faults", &run.faults),
-    ] {
-        for row in rows {
-            for (metric, value) in &row.figures {
-                writer.serialize(Record {
-                    group: if group == "loads" {
-                        group_of(row)
-                    } else {
-                        group
-                    },
-                    name: Inert(&row.name),
-                    strategy: Inert(&row.trial.strategy),
-                    guard: Inert(&row.trial.guard),
-                    booking: row.trial.booking,
-                    batch_max: row.trial.batch_max,
-                    database: row.trial.database,
-                    fault: row.scenario.as_ref().map(|scenario| Inert(&scenario.name)),
-                    oversold: row.oversold_units(),
-                    metric,
-                    value: value.value,
-                    low: value.interval.map(|[low, _]| low),
-                    high: value.interval.map(|[_, high]| high),
-                })?;
-            }
+    for row in run.rows() {
+        for (metric, value) in &row.figures {
+            writer.serialize(Record {
+                group: array_of(row),
+                name: Inert(&row.name),
+                strategy: Inert(&row.trial.strategy),
+                guard: Inert(&row.trial.guard),
+                booking: row.trial.booking,
+                batch_max: row.trial.batch_max,
+                database: row.trial.database,
+                fault: row.scenario.as_ref().map(|scenario| Inert(&scenario.name)),
+                oversold: row.oversold_units(),
+                metric,
+                value: value.value,
+                low: value.interval.map(|[low, _]| low),
+                high: value.interval.map(|[_, high]| high),
+            })?;
         }
     }
     writer.into_inner().map_err(csv::IntoInnerError::into_error)

@@ -7,23 +7,25 @@ use flashlock_trial::plan::{Listing, Purpose, Transactions, Workload};
 use serde_json::{Value as Json, json};
 
 use crate::advise::{Assessment, Effort, MapCell, map, map_of, mixed_map, most_named, released};
-use crate::run::{Condition, NO_OVERSELLING, Row, Run};
+use crate::run::{Condition, Group, NO_OVERSELLING, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
 
 /// Returns the content of `report.json`.
 pub(in crate::report) fn report(run: &Run) -> Json {
     let results: Json = run
-        .results
+        .results()
         .iter()
         .filter(|row| !row.trial.is_twin)
         .map(|row| result(run, row))
         .collect();
-    let curves: Json = run.curves.iter().map(|row| result(run, row)).collect();
-    let loads = |group| run.loads.iter().filter(move |row| group_of(row) == group);
-    let ordinary: Json = loads("ordinary").map(|row| result(run, row)).collect();
+    let curves: Json = run.curves().iter().map(|row| result(run, row)).collect();
+    let rows_in = |array| run.rows().iter().filter(move |row| array_of(row) == array);
+    let ordinary: Json = rows_in("ordinary").map(|row| result(run, row)).collect();
     let locks: Json = run.libraries().iter().map(|row| lock(run, row)).collect();
-    let latency: Json = loads("latency").map(|row| steady_load(run, row)).collect();
+    let latency: Json = rows_in("latency")
+        .map(|row| steady_load(run, row))
+        .collect();
 
     let mut report = json!({
         "schema": SCHEMA_VERSION,
@@ -40,17 +42,26 @@ pub(in crate::report) fn report(run: &Run) -> Json {
         "map_checks": run.map_checks(),
         "locks": locks,
         "latency": latency,
-        "crashes": Vec::from_iter(loads("crashes")),
-        "loads": Vec::from_iter(loads("loads")),
+        "crashes": Vec::from_iter(rows_in("crashes")),
+        "loads": Vec::from_iter(rows_in("loads")),
         "curves": curves,
-        "faults": run.faults,
+        "faults": run.faults(),
     });
     released::add_to_report(&mut report, run);
     report
 }
 
-/// Returns the array of `report.json` that has a row of [`Run::loads`].
-pub(super) fn group_of(row: &Row) -> &'static str {
+/// Returns the array of `report.json` that has `row`.
+pub(super) fn array_of(row: &Row) -> &'static str {
+    match row.group {
+        Group::Results => "results",
+        Group::Loads => array_of_load(row),
+        Group::Curves => "curves",
+        Group::Faults => "faults",
+    }
+}
+
+fn array_of_load(row: &Row) -> &'static str {
     match (row.trial.workload(), row.trial.subject().listing()) {
         (Workload::Sale(Purpose::MapCheck), _) => "map_checks",
         (Workload::Sale(Purpose::Spike), _) => "spike",
@@ -90,7 +101,7 @@ fn steady_load(run: &Run, row: &Row) -> Json {
 
 /// Returns the content of `faults.json`. A journal that does not name its scenario yields `null`.
 pub(in crate::report) fn faults(run: &Run) -> Json {
-    run.faults.iter().map(scenario).collect()
+    run.faults().iter().map(scenario).collect()
 }
 
 pub(in crate::report) fn assessment(assessment: Assessment) -> Json {
@@ -140,7 +151,7 @@ fn model(run: &Run, row: &Row) -> Option<Json> {
 }
 
 fn validity(run: &Run) -> Json {
-    let control = run.results.iter().find(|row| row.is_control());
+    let control = run.results().iter().find(|row| row.is_control());
     json!({
         "is_valid": run.outcome != Outcome::NotValid,
         "is_partial": run.is_partial(),
@@ -158,7 +169,7 @@ fn validity(run: &Run) -> Json {
 }
 
 fn names_where(run: &Run, predicate: fn(&Row) -> bool) -> Json {
-    run.results
+    run.results()
         .iter()
         .filter(|row| predicate(row))
         .map(|row| row.name.as_str())

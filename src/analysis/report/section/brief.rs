@@ -52,7 +52,7 @@ pub(super) fn notes(run: &Run, table: &Table, own_code: Vec<Text>) -> Vec<Text> 
     } else {
         (!own_code.is_empty()).then(|| text!("brief-own-code", rows = Text::List(own_code)))
     };
-    let has_pauses = !run.faults.is_empty();
+    let has_pauses = !run.faults().is_empty();
     let legend = [
         rows,
         has_pauses.then(|| text!("brief-pauses")),

@@ -139,7 +139,7 @@ fn other_condition(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
     let differs =
         |fault: &Row| condition.0.is_some() && condition.rtt_ms() != Some(fault.trial.rtt_ms);
-    run.faults
+    run.faults()
         .iter()
         .any(differs)
         .then(|| text!("decision-other-condition", condition = condition.label(run)))

@@ -23,7 +23,7 @@ pub(super) struct Entry<'a> {
 pub(super) fn entries(run: &Run) -> Vec<Entry<'_>> {
     let is_shown =
         |row: &&Row| row.is_candidate() || (row.is_control() && row.has_guard(Guard::None));
-    let mut rows: Vec<_> = run.results.iter().filter(is_shown).collect();
+    let mut rows: Vec<_> = run.results().iter().filter(is_shown).collect();
     let names = distinct(rows.iter().copied().map(label));
     rows.sort_by_key(|row| Reverse((row.trial.guard_strength(), row.trial.batch_max)));
     let entry = |name: Text| Entry {
@@ -68,7 +68,7 @@ impl<'a> Entry<'a> {
         let guarded = self.rows.iter().filter(|row| row.has_guard(guard));
         // A run can pause a lock under a guard whose throughput it does not measure.
         let paused = || {
-            run.faults.iter().find(|it| {
+            run.faults().iter().find(|it| {
                 it.kind() == self.rows[0].kind()
                     && it.trial.variant.is_none()
                     && it.has_guard(guard)

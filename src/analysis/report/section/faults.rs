@@ -34,13 +34,13 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
 /// States how many scenarios went as predicted.
 pub(super) fn predictions(run: &Run) -> Text {
     let met = run
-        .faults
+        .faults()
         .iter()
         .filter(|row| row.expectation() == Expectation::Met);
     text!(
         "faults-predictions",
         count = met.count(),
-        total = run.faults.len()
+        total = run.faults().len()
     )
 }
 
@@ -83,14 +83,14 @@ fn totals_row(run: &Run, strategy: &Row) -> Vec<Cell> {
 }
 
 fn in_matrix_order(run: &Run) -> Vec<&Row> {
-    let mut rows: Vec<_> = run.faults.iter().collect();
+    let mut rows: Vec<_> = run.faults().iter().collect();
     rows.sort_by_cached_key(|row| (row.matrix_position(), row.trial.variant));
     rows
 }
 
 /// Returns one scenario for each strategy and guard, in the usual order of strategies.
 fn strategies(run: &Run) -> Vec<&Row> {
-    let mut rows: Vec<_> = run.faults.iter().collect();
+    let mut rows: Vec<_> = run.faults().iter().collect();
     rows.sort_by_key(|row| (row.kind() as usize, row.trial.variant, row.trial.way()));
     rows.dedup_by_key(|row| row.strategy_label());
     rows
@@ -113,13 +113,13 @@ fn grid(run: &Run, faults: &[Text]) -> Table {
 }
 
 fn grid_cell(run: &Run, strategy: &Text, fault: &Text) -> Cell {
-    run.faults
+    run.faults()
         .iter()
         .position(|row| {
             row.strategy_label() == *strategy && row.fault_label().as_ref() == Some(fault)
         })
         .map_or(Cell::Missing, |index| {
-            verdict_cell(index, &run.faults[index])
+            verdict_cell(index, &run.faults()[index])
         })
 }
 
@@ -162,7 +162,7 @@ fn details(run: &Run) -> Section {
         by_id::metric(LONGEST_GAP),
         by_id::metric(FAILED_BUYERS),
     ];
-    let rows = run.faults.iter().enumerate().map(|(index, row)| {
+    let rows = run.faults().iter().enumerate().map(|(index, row)| {
         vec![
             Cell::text(scenario_name(row)),
             verdict_cell(index, row),
@@ -185,7 +185,7 @@ fn details(run: &Run) -> Section {
 /// Returns a timeline for each scenario. Those that are not featured open from the grid.
 pub(super) fn timelines(run: &Run) -> Vec<Section> {
     let featured = featured(run);
-    let mut scenarios: Vec<_> = run.faults.iter().enumerate().collect();
+    let mut scenarios: Vec<_> = run.faults().iter().enumerate().collect();
     // The failure comes before its remedy.
     scenarios.sort_by_key(|(_, row)| row.has_guard(Guard::Fence));
 
@@ -235,7 +235,7 @@ fn featured(run: &Run) -> Vec<&str> {
         .into_iter()
         .filter(|row| row.oversold_units() > 0)
     {
-        let fenced = run.faults.iter().find(|row| {
+        let fenced = run.faults().iter().find(|row| {
             row.kind() == oversold.kind()
                 && row.trial.variant == oversold.trial.variant
                 && row.trial.fault == oversold.trial.fault
@@ -245,7 +245,7 @@ fn featured(run: &Run) -> Vec<&str> {
             return vec![&oversold.name, &fenced.name];
         }
     }
-    run.faults
+    run.faults()
         .iter()
         .take(1)
         .map(|row| row.name.as_str())

@@ -11,7 +11,7 @@ use crate::run::{DURABILITY_FIELD, Row, Run};
 
 /// Describes the method, with the control, the A/A ratio and anything that disturbed the run.
 pub(super) fn method(run: &Run) -> Section {
-    if run.results.is_empty() {
+    if run.results().is_empty() {
         return Section::new(
             text!("validity-title"),
             text!("method-faults"),
@@ -20,7 +20,7 @@ pub(super) fn method(run: &Run) -> Section {
     }
 
     let control = run
-        .results
+        .results()
         .iter()
         .find(|row| row.is_control() && row.has_guard(Guard::None));
     let oversold = control.map_or(Cell::Missing, |row| {
@@ -72,7 +72,7 @@ pub(super) fn method(run: &Run) -> Section {
     if run.plan.is_selective() {
         note.push(text!("method-selection"));
     }
-    if run.faults.iter().any(|row| row.timeline.is_some()) {
+    if run.faults().iter().any(|row| row.timeline.is_some()) {
         note.push(text!("method-faults"));
     }
     Section::new(text!("validity-title"), Text::Sentences(note), table)
@@ -97,7 +97,7 @@ pub(super) fn limitations(run: &Run) -> Section {
 
 fn results_where(run: &Run, predicate: fn(&Row) -> bool) -> Cell {
     let labels: Vec<_> = run
-        .results
+        .results()
         .iter()
         .filter(|row| predicate(row))
         .map(Row::label)

@@ -48,7 +48,7 @@ pub(super) fn notes(run: &Run) -> Vec<Text> {
 /// Names the servers that were skipped, the limits of the machine, and the evidence that an earlier
 /// release did not record.
 pub(super) fn omissions(run: &Run) -> impl Iterator<Item = Text> {
-    let gates = unrecorded_gates(run.rows_without_faults().chain(&run.faults));
+    let gates = unrecorded_gates(run.rows().iter());
     skipped(run)
         .into_iter()
         .chain(unusable(run))
@@ -91,7 +91,7 @@ impl PausedLocks {
     /// Returns `None` if no lock's holder was paused under `guard`.
     fn count(run: &Run, guard: Guard) -> Option<Self> {
         let paused = || {
-            run.faults
+            run.faults()
                 .iter()
                 .filter(|row| row.kind().has_lock() && !row.is_control() && row.has_guard(guard))
                 .filter(|row| row.is_fault_confirmed())
@@ -125,7 +125,7 @@ pub(super) fn not_run(run: &Run) -> Option<Text> {
 
 fn weak_control(run: &Run) -> Option<Text> {
     let control = run
-        .results
+        .results()
         .iter()
         .find(|row| row.is_control() && row.has_guard(Guard::None))?;
     (!control.validates_load()).then(|| {

@@ -38,7 +38,7 @@ pub(super) fn throughput(run: &Run) -> Option<Section> {
         Text::Sentences(note),
         Table::new(headings, cells),
     );
-    let section = if run.curves.is_empty() {
+    let section = if run.curves().is_empty() {
         section
     } else {
         section.collapsed()
@@ -102,7 +102,7 @@ fn base_note(run: &Run) -> Text {
 /// Reports the trials with rate limits, payments and event delivery, if the run has any.
 pub(super) fn whole_flow(run: &Run) -> Option<Section> {
     let rows: Vec<_> = run
-        .loads
+        .loads()
         .iter()
         .filter(|row| row.trial.is_whole_flow)
         .collect();

@@ -110,5 +110,5 @@ fn all_checks() -> impl Iterator<Item = &'static Check> {
 }
 
 fn all_rows(run: &Run) -> impl Iterator<Item = &Row> {
-    run.rows_without_faults().chain(&run.faults)
+    run.rows().iter()
 }

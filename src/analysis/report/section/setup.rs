@@ -153,7 +153,7 @@ pub(in crate::report) fn machine(run: &Run, conditions: &[Condition]) -> Vec<Tex
 
 /// Says so if the run measured a database server without recording the encryption of its link.
 pub(super) fn unknown_encryption(run: &Run) -> Option<Text> {
-    let has_link = run.results.first()?.product != Product::Sqlite && !run.is_remote();
+    let has_link = run.results().first()?.product != Product::Sqlite && !run.is_remote();
     (has_link && run.database_fact(TLS_FIELD).is_none()).then(|| text!("setup-tls-unknown"))
 }
 

@@ -11,8 +11,7 @@ use crate::run::{Row, Run};
 
 /// Returns the rows of the steady load, starting with the lowest p99.
 fn loads(run: &Run) -> Vec<&Row> {
-    let is_steady = |row: &&Row| row.trial.workload() == Workload::Steady;
-    let mut loads = Vec::from_iter(run.loads.iter().filter(is_steady));
+    let mut loads = Vec::from_iter(run.rows_with(Workload::Steady));
     let p99 = |row: &Row| row.figure(P99).unwrap_or(f64::INFINITY);
     loads.sort_by(|a, b| p99(a).total_cmp(&p99(b)));
     loads

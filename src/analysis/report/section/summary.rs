@@ -32,7 +32,7 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
             vec![text!("summary-partial-advice")],
         );
     }
-    if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results.is_empty() {
+    if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results().is_empty() {
         summary.warnings.push(text!("summary-inconclusive"));
     }
     summary
@@ -71,7 +71,7 @@ pub(super) fn one_screen(run: &Run, cells: &[MapCell], dir: &str) -> Option<Summ
 }
 
 fn has_only_faults(run: &Run) -> bool {
-    run.results.is_empty() && !run.faults.is_empty()
+    run.results().is_empty() && !run.faults().is_empty()
 }
 
 fn featured<'a>(run: &'a Run, cells: &[MapCell]) -> Vec<Contender<'a>> {
@@ -165,7 +165,7 @@ fn objections(run: &Run) -> Vec<Text> {
 
 /// Names the first cause of the fault scenarios that could not be run, and how to repeat them.
 fn not_started(run: &Run, dir: &str) -> Option<Text> {
-    let causes: Vec<_> = run.faults.iter().filter_map(Row::failure).collect();
+    let causes: Vec<_> = run.faults().iter().filter_map(Row::failure).collect();
     Some(text!(
         "summary-not-started",
         count = causes.len(),
@@ -183,7 +183,7 @@ fn problems(run: &Run) -> Vec<Text> {
         })
         .map(Row::label);
     let scenarios = run
-        .faults
+        .faults()
         .iter()
         .filter(|row| row.expectation() != Expectation::Met && row.failure().is_none())
         .map(|row| faults::scenario_name(row).into());

@@ -24,7 +24,7 @@ pub(super) fn section(run: &Run) -> Option<Section> {
     }
 
     let measured = || {
-        run.curves
+        run.curves()
             .iter()
             .filter(|row| row.is_candidate() && row.throughput().is_some())
     };

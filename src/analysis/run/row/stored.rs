@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use super::Row;
 use crate::plan::PROCESSES;
+use crate::run::Group;
 use crate::run::fault::Confirmation;
 use crate::run::metrics::Samples;
 use crate::run::suspension::Suspensions;
@@ -86,6 +87,7 @@ impl StoredRow {
             void: self.void,
             retries: 0,
             product: self.trial.database.into(),
+            group: Group::default(),
             slices: self.slices,
             is_disturbed: self.void > 0,
             suspensions: Suspensions::default(),

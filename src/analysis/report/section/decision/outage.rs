@@ -56,7 +56,7 @@ fn columns() -> [Column; 4] {
 
 /// Returns the scenario in which the strategy of `row` met `fault`.
 fn scenario<'a>(run: &'a Run, row: &Row, fault: &Fault) -> Option<&'a Row> {
-    let mut scenarios = run.faults.iter().filter(|it| it.kind() == row.kind());
+    let mut scenarios = run.faults().iter().filter(|it| it.kind() == row.kind());
     scenarios.find(|it| it.scenario_id().is_some_and(|id| id.fault == fault.name))
 }
 

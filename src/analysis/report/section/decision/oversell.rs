@@ -17,8 +17,8 @@ pub(super) fn cell(run: &Run, row: &Row, guard: Guard) -> Cell {
         return Cell::Text(text!("decision-no-lease"));
     }
     let trials: Vec<_> = run
-        .rows_without_faults()
-        .chain(&run.faults)
+        .rows()
+        .iter()
         .filter(|it| it.kind() == row.kind() && it.trial.variant.is_none() && it.has_guard(guard))
         .collect();
 
