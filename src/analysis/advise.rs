@@ -7,14 +7,14 @@
 //! | `answer` | Names one design, and the delay that it assumes |
 //! | `map` | Applies that order to sales of many sizes |
 //! | `follow_up` | Chooses the later trials of a running comparison, by the same order |
-//! | `released` | Fills the released JSON fields that nothing else needs |
+//! | `json_fields` | Fills the fields of the JSON outputs that no summary shows |
 
 mod answer;
 mod candidate;
 pub mod follow_up;
+pub(crate) mod json_fields;
 mod map;
 mod ranking;
-pub(crate) mod released;
 #[cfg(test)]
 mod tests;
 
@@ -36,7 +36,7 @@ pub(crate) use self::answer::{
 pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
 pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map, most_named};
 pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
-use crate::requirements::{Loss, Requirements, SaleRequirements};
+use crate::requirements::{Loss, Requirements};
 use crate::run::{Row, Run, load_built_in, load_run_or_report};
 
 /// A run's configurations, ranked for a set of requirements.
@@ -81,34 +81,7 @@ enum Variation {
 
 /// Ranks the safe configurations that hold the sale and meet the other `requirements`, by fewest
 /// extra servers and then from the simplest.
-///
-/// Leaves [`Advice::would_change_it`] empty; [`advise_and_vary`] fills it.
-pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
-    to_advice(
-        run,
-        &SaleRequirements::from(requirements).with_default_delay(run),
-    )
-}
-
-/// Ranks like [`advise`], then varies one requirement at a time and records each variation that
-/// changes the recommendation.
-pub fn advise_and_vary(run: &Run, requirements: &Requirements) -> Advice {
-    advise_on_sale(
-        run,
-        &SaleRequirements::from(requirements).with_default_delay(run),
-    )
-}
-
-/// Like [`advise_and_vary`], with the requirements that describe a deployment.
-pub(crate) fn advise_on_sale(run: &Run, requirements: &SaleRequirements) -> Advice {
-    let variations = variations(run, requirements);
-    Advice {
-        would_change_it: variations.iter().map(Text::to_string).collect(),
-        ..to_advice(run, requirements)
-    }
-}
-
-fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
+pub(crate) fn advise(run: &Run, requirements: &Requirements) -> Advice {
     let ranking = Ranking::new(run, requirements).with_named_first();
     let choice = |row: &Row, reasons: Vec<Text>| Choice {
         name: row.name.clone(),
@@ -124,14 +97,17 @@ fn to_advice(run: &Run, requirements: &SaleRequirements) -> Advice {
     });
     Advice {
         outcome: run.outcome,
-        requirements: requirements.basic(),
+        requirements: requirements.clone(),
         ranked: ranked.collect(),
         ruled_out: ranking
             .ruled_out
             .iter()
             .map(|it| choice(it.row, it.objections()))
             .collect(),
-        would_change_it: Vec::new(),
+        would_change_it: variations(run, requirements)
+            .iter()
+            .map(Text::to_string)
+            .collect(),
     }
 }
 
@@ -142,12 +118,12 @@ pub fn read_inputs(
     faults: Option<&Path>,
     requirements: Option<&Path>,
     language: Language,
-) -> io::Result<(Run, SaleRequirements)> {
+) -> io::Result<(Run, Requirements)> {
     // Both runs are read first, so that a wrong path does not waste the answers to the prompt.
     let run = run.map(load_run_or_report).transpose()?;
     let faults = faults.map(load_faults).transpose()?;
-    let requirements = SaleRequirements::read(requirements, language)?
-        .or_else(|| run.as_ref().map(SaleRequirements::of))
+    let requirements = Requirements::read(requirements, language)?
+        .or_else(|| run.as_ref().map(Requirements::of))
         .unwrap_or_default();
 
     let mut run = run.map_or_else(|| built_in_run(&requirements), Ok)?;
@@ -167,7 +143,7 @@ fn load_faults(path: &Path) -> io::Result<Run> {
 }
 
 /// Returns the published run that is most like the reader's deployment.
-pub fn built_in_run(requirements: &SaleRequirements) -> io::Result<Run> {
+pub(crate) fn built_in_run(requirements: &Requirements) -> io::Result<Run> {
     // Only the replicated run has the outages, which ordinary transactions do not meet.
     let needs_outages = requirements.failover && !requirements.is_ordinary();
     let wants_replicas = requirements.replicated.unwrap_or(needs_outages);
@@ -183,11 +159,11 @@ pub fn built_in_run(requirements: &SaleRequirements) -> io::Result<Run> {
 }
 
 /// Warns if the reader's servers span several zones, and those of the run had no replicas.
-pub(crate) fn missing_replication(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+pub(crate) fn missing_replication(run: &Run, requirements: &Requirements) -> Option<Text> {
     (requirements.zones > 1 && run.has_single_nodes()).then(|| text!("reason-not-replicated"))
 }
 
-/// Says how `candidate` fares in [`SaleRequirements::sustained`], if there is such a sale.
+/// Says how `candidate` fares in [`Requirements::sustained`], if there is such a sale.
 pub(crate) fn if_sustained(candidate: &Candidate) -> Option<Text> {
     let requirements = &candidate.requirements.sustained()?;
     let assessment = Candidate {
@@ -210,7 +186,7 @@ pub(crate) fn if_sustained(candidate: &Candidate) -> Option<Text> {
 }
 
 /// Says what the advice takes for granted about the reader's transactions.
-pub(crate) fn assumption(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+pub(crate) fn assumption(run: &Run, requirements: &Requirements) -> Option<Text> {
     match requirements.transactions {
         _ if run.is_remote() => None,
         None => Some(text!("assumption-default")),
@@ -239,8 +215,8 @@ fn has_ordinary_batch(run: &Run) -> bool {
 }
 
 /// Returns each change to one requirement that gives another first choice, with that choice.
-pub(crate) fn variations(run: &Run, requirements: &SaleRequirements) -> Vec<Text> {
-    let first = |requirements: &SaleRequirements| {
+pub(crate) fn variations(run: &Run, requirements: &Requirements) -> Vec<Text> {
+    let first = |requirements: &Requirements| {
         let ranking = Ranking::new(run, requirements);
         let best = ranking
             .recommended()
@@ -301,7 +277,7 @@ impl Variation {
         }
     }
 
-    fn apply(self, run: &Run, mut requirements: SaleRequirements) -> SaleRequirements {
+    fn apply(self, run: &Run, mut requirements: Requirements) -> Requirements {
         match self {
             Self::Sustained => return requirements.sustained().unwrap_or(requirements),
             Self::LessStock => requirements.stock /= 10.0,

@@ -18,7 +18,7 @@ use strum::IntoEnumIterator;
 
 pub use self::file::{NO_DESIGNS, PlanFile};
 pub use self::vary::Vary;
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 
 /// The default number of service processes.
 pub const PROCESSES: usize = 2;
@@ -107,7 +107,7 @@ pub struct Named {
 #[serde(transparent)]
 pub struct OwnSale {
     /// The requirements that the report checks the candidates against.
-    pub requirements: SaleRequirements,
+    pub requirements: Requirements,
     /// The text of the file, which the run copies so that it can be repeated.
     #[serde(skip)]
     pub source: String,

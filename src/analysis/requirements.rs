@@ -25,6 +25,19 @@ const FILE_BYTES_MAX: u64 = 64 << 10;
 /// The buyers per unit if the requirements do not say.
 const BUYERS_PER_UNIT: f64 = 5.0;
 
+/// The acknowledged orders that may be lost when a server loses power.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Loss {
+    /// No orders.
+    #[default]
+    Nothing,
+    /// The orders of the last second.
+    Second,
+    /// Any number of orders.
+    All,
+}
+
 /// The requirements of a sale. Every field is optional in TOML.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -44,63 +57,6 @@ pub struct Requirements {
     /// Whether sales must continue while a server other than the database is unavailable.
     pub failover: bool,
     /// The number of availability zones that the servers span.
-    pub zones: u8,
-}
-
-/// The acknowledged orders that may be lost when a server loses power.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Loss {
-    /// No orders.
-    #[default]
-    Nothing,
-    /// The orders of the last second.
-    Second,
-    /// Any number of orders.
-    All,
-}
-
-impl Requirements {
-    /// Reads the requirements from a TOML file. Without a file, prompts for them if standard input
-    /// is a terminal, and otherwise returns the defaults.
-    ///
-    /// The file may have the further fields of `flashlock compare --requirements`, which are checked
-    /// and left out.
-    pub fn read(file: Option<&Path>) -> io::Result<Self> {
-        Ok(SaleRequirements::read(file, Language::En)?
-            .unwrap_or_default()
-            .basic())
-    }
-
-    /// Writes a prompt for each field to `questions` and reads its value from `answers`.
-    ///
-    /// An empty line or the end of input keeps the default. An invalid value repeats the prompt.
-    pub fn ask(answers: &mut impl BufRead, questions: &mut impl Write) -> io::Result<Self> {
-        // Programs supply the answers by position, so this keeps its released questions.
-        let added = [
-            "buyers",
-            "database",
-            "replicated",
-            "rtt_ms",
-            "p99_ms",
-            "extra_statements",
-        ];
-        Ok(SaleRequirements::ask(answers, questions, &added, Language::En)?.basic())
-    }
-}
-
-/// [`Requirements`], which is released and cannot gain fields, with those that describe the
-/// reader's own sale and deployment.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct SaleRequirements {
-    pub peak_rate_per_s: f64,
-    pub stock: f64,
-    pub tolerated_loss: Loss,
-    #[serde(deserialize_with = "server_names")]
-    pub servers: Vec<String>,
-    pub fairness: bool,
-    pub failover: bool,
     pub zones: u8,
     pub buyers: Option<u32>,
     pub database: Option<Product>,
@@ -130,13 +86,13 @@ pub struct SaleRequirements {
     pub are_statements_batched: bool,
 }
 
-impl SaleRequirements {
+impl Requirements {
     /// Reads a file, or prompts at the terminal. Returns `None` if there is neither.
     pub fn read(file: Option<&Path>, language: Language) -> io::Result<Option<Self>> {
         match file {
             Some(file) => Ok(Some(Self::from_file(file)?.0)),
             None if io::stdin().is_terminal() => {
-                Self::ask(&mut io::stdin().lock(), &mut io::stderr(), &[], language).map(Some)
+                Self::ask(&mut io::stdin().lock(), &mut io::stderr(), language).map(Some)
             }
             None => Ok(None),
         }
@@ -160,10 +116,9 @@ impl SaleRequirements {
     fn ask(
         answers: &mut impl BufRead,
         questions: &mut impl Write,
-        skipped: &[&str],
         language: Language,
     ) -> io::Result<Self> {
-        let document = prompt::ask(answers, questions, skipped, language, |document| {
+        let document = prompt::ask(answers, questions, language, |document| {
             Self::parse(document).map(drop)
         })?;
         Self::parse(&document).map_err(io::Error::other)
@@ -291,33 +246,6 @@ impl SaleRequirements {
             replicated: self.replicated == Some(true),
         }
     }
-
-    pub(crate) fn basic(&self) -> Requirements {
-        Requirements {
-            peak_rate_per_s: self.peak_rate_per_s,
-            stock: self.stock,
-            tolerated_loss: self.tolerated_loss,
-            servers: self.servers.clone(),
-            fairness: self.fairness,
-            failover: self.failover,
-            zones: self.zones,
-        }
-    }
-}
-
-impl From<&Requirements> for SaleRequirements {
-    fn from(basic: &Requirements) -> Self {
-        Self {
-            peak_rate_per_s: basic.peak_rate_per_s,
-            stock: basic.stock,
-            tolerated_loss: basic.tolerated_loss,
-            servers: basic.servers.clone(),
-            fairness: basic.fairness,
-            failover: basic.failover,
-            zones: basic.zones,
-            ..Self::default()
-        }
-    }
 }
 
 fn server_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
@@ -341,9 +269,10 @@ mod tests {
 
     #[test]
     fn skipped_questions_keep_their_defaults() {
-        let answers = "5000\n\nsome\n\"second\"\n[\"redis\"]\n";
+        let answers = "5000\n\n\nsome\n\"second\"\n[\"redis\"]\n";
         let mut prompts = Vec::new();
-        let requirements = Requirements::ask(&mut answers.as_bytes(), &mut prompts).unwrap();
+        let requirements =
+            Requirements::ask(&mut answers.as_bytes(), &mut prompts, Language::En).unwrap();
         let expected = Requirements {
             peak_rate_per_s: 5000.0,
             tolerated_loss: Loss::Second,
@@ -363,8 +292,9 @@ mod tests {
 
     #[test]
     fn answers_need_not_be_toml() {
-        let answers = "5,000\n10 000\nSecond\nredis, ZooKeeper\nn\nyes\n2\n";
-        let requirements = Requirements::ask(&mut answers.as_bytes(), &mut Vec::new()).unwrap();
+        let answers = "5,000\n10 000\n\nSecond\nredis, ZooKeeper\nn\nyes\n2\n";
+        let requirements =
+            Requirements::ask(&mut answers.as_bytes(), &mut Vec::new(), Language::En).unwrap();
         let expected = Requirements {
             peak_rate_per_s: 5000.0,
             stock: 10_000.0,
@@ -373,6 +303,7 @@ mod tests {
             fairness: false,
             failover: true,
             zones: 2,
+            ..Requirements::default()
         };
         assert_eq!(requirements, expected);
     }
@@ -381,8 +312,7 @@ mod tests {
     fn the_command_asks_for_the_buyers_and_the_database() {
         let answers = "10,000\n100\n50,000\n\n\n\n\n\ny\nMySQL\n";
         let sale =
-            SaleRequirements::ask(&mut answers.as_bytes(), &mut Vec::new(), &[], Language::En)
-                .unwrap();
+            Requirements::ask(&mut answers.as_bytes(), &mut Vec::new(), Language::En).unwrap();
         assert_eq!(sale.demand(), Demand::spike(100.0, 10_000.0));
         assert_eq!(sale.database, Some(Product::Mysql));
     }
@@ -395,8 +325,7 @@ mod tests {
             );
             let mut prompts = Vec::new();
             let sale =
-                SaleRequirements::ask(&mut answers.as_bytes(), &mut prompts, &[], Language::Zh)
-                    .unwrap();
+                Requirements::ask(&mut answers.as_bytes(), &mut prompts, Language::Zh).unwrap();
             assert_eq!((sale.peak_rate_per_s, sale.servers.len()), (10_000.0, 2));
             assert_eq!(
                 (sale.rtt_ms, sale.p99_ms, sale.replicated),
@@ -414,7 +343,7 @@ mod tests {
 
     #[test]
     fn too_many_products_lead_to_the_hottest_one() {
-        let error = SaleRequirements::parse("skus = 200").unwrap_err();
+        let error = Requirements::parse("skus = 200").unwrap_err();
         assert!(
             error.contains("1 to 20") && error.contains("hottest"),
             "{error}"
@@ -423,7 +352,8 @@ mod tests {
 
     #[test]
     fn a_decimal_comma_is_not_taken_for_a_thousands_separator() {
-        let requirements = Requirements::ask(&mut "1,5\n7\n".as_bytes(), &mut Vec::new()).unwrap();
+        let requirements =
+            Requirements::ask(&mut "1,5\n7\n".as_bytes(), &mut Vec::new(), Language::En).unwrap();
         assert_eq!(requirements.peak_rate_per_s, 7.0);
     }
 
@@ -446,7 +376,7 @@ mod tests {
             "hold_ms = '2,5'",
         ] {
             let (name, _) = line.split_once(' ').unwrap();
-            let error = SaleRequirements::parse(line).unwrap_err();
+            let error = Requirements::parse(line).unwrap_err();
             assert!(
                 error.starts_with(name) && error.contains("ambiguous"),
                 "{line}: {error}"
@@ -469,7 +399,7 @@ mod tests {
             ("rtt_ms = '0.250'", 0.25),
         ] {
             let (name, _) = line.split_once(' ').unwrap();
-            let sale = serde_json::json!(SaleRequirements::parse(line).unwrap());
+            let sale = serde_json::json!(Requirements::parse(line).unwrap());
             assert_eq!(sale[name].as_f64(), Some(expected), "{line}");
         }
     }
@@ -482,8 +412,7 @@ mod tests {
             (Language::Zh, "stock：2.500 有歧义"),
         ] {
             let mut prompts = Vec::new();
-            let sale = SaleRequirements::ask(&mut answers.as_bytes(), &mut prompts, &[], language)
-                .unwrap();
+            let sale = Requirements::ask(&mut answers.as_bytes(), &mut prompts, language).unwrap();
             assert_eq!((sale.peak_rate_per_s, sale.stock), (2.125, 2500.0));
             assert_eq!((sale.buyers, sale.rtt_ms), (Some(80_000), Some(0.25)));
             assert!(String::from_utf8(prompts).unwrap().contains(problem));
@@ -492,7 +421,7 @@ mod tests {
 
     #[test]
     fn a_file_may_be_written_as_people_type_it() {
-        let parse = |source: &str| serde_json::json!(SaleRequirements::parse(source).unwrap());
+        let parse = |source: &str| serde_json::json!(Requirements::parse(source).unwrap());
         let strict = parse("database = 'mysql'\nstock = 10000\nservers = ['redis']");
         for typed in [
             "database = 'MySQL'\nstock = '10000'\nservers = ['mysql', 'redis']",
@@ -525,7 +454,7 @@ mod tests {
             "buyer = 1",
         ] {
             let (name, _) = line.split_once(' ').unwrap();
-            let error = SaleRequirements::parse(line).unwrap_err();
+            let error = Requirements::parse(line).unwrap_err();
             assert!(error.contains(name), "{error}");
         }
     }

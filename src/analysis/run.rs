@@ -172,7 +172,7 @@ fn assemble(
 
 impl Run {
     /// Returns the candidate configurations: the results without the control and the A/A run.
-    pub fn choices(&self) -> impl Iterator<Item = &Row> {
+    pub(crate) fn choices(&self) -> impl Iterator<Item = &Row> {
         self.results().iter().filter(|row| row.is_candidate())
     }
 
@@ -208,7 +208,7 @@ impl Run {
         };
         let per_order = row.figure("cpu_us").zip(orders_per_s);
         let used = per_order.map(|(cpu_us, rate)| cpu_us * rate / 1e6);
-        // Earlier releases did not record the time of the delay proxy.
+        // Without the time of the delay proxy, the buyers' is the closest.
         let harness = row
             .figure(HARNESS_CORES.name)
             .or(row.figure("buyers_cores"));
@@ -230,20 +230,20 @@ impl Run {
 
     /// Returns the A/A comparison: the configuration that ran twice in each block, and the ratio
     /// of its second throughput to its first. The ratio's distance from 1 is measurement noise.
-    pub fn band(&self) -> Option<(&Row, Value)> {
+    pub(crate) fn band(&self) -> Option<(&Row, Value)> {
         let (original, repeat) = self.a_a_run(Condition::BASE)?;
         Some((original, repeat.throughput_ratio(original)?))
     }
 
     /// Returns the results of `row`'s configuration at `load_percent` of its capacity.
-    pub fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
+    pub(crate) fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
         self.loads()
             .iter()
             .find(|load| load.trial.load_percent == Some(load_percent) && load.has_setting_of(row))
     }
 
     /// Returns the stepped load ramp that measured the capacity of `row`'s configuration.
-    pub fn stairs(&self, row: &Row) -> Option<&Row> {
+    pub(crate) fn stairs(&self, row: &Row) -> Option<&Row> {
         self.loads()
             .iter()
             .find(|load| load.capacity().is_some() && load.has_setting_of(row))
@@ -275,16 +275,9 @@ impl Run {
         })
     }
 
-    /// Returns the names of the confirmed faults under which `row` did not oversell.
-    pub fn survived<'a>(&'a self, row: &'a Row) -> Vec<&'a str> {
-        self.survived_faults(row)
-            .filter_map(|fault| fault.trial.fault.as_deref())
-            .collect()
-    }
-
     /// Returns the durability classes of `row`'s lock server, if it has one, and of its database.
     /// A class is `fsync`, `second`, `memory` or `unknown`.
-    pub fn durability(&self, row: &Row) -> (Option<&str>, &str) {
+    pub(crate) fn durability(&self, row: &Row) -> (Option<&str>, &str) {
         let class_of = |server: &str| {
             Some(
                 self.environment

@@ -6,7 +6,7 @@ use flashlock_trial::plan::CROSS_ZONE_RTT_MS;
 
 use super::candidate::{Candidate, Fit};
 use super::ranking::Ranking;
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::Run;
 
 impl<'a> Ranking<'a> {
@@ -23,12 +23,12 @@ impl<'a> Ranking<'a> {
 /// its tick. The run must have measured `batch` without such statements.
 pub(crate) fn with_batched_statements(
     run: &Run,
-    requirements: &SaleRequirements,
-) -> Option<SaleRequirements> {
+    requirements: &Requirements,
+) -> Option<Requirements> {
     if requirements.extra_statements == 0 || run.plan.extra_statements > 0 {
         return None;
     }
-    let rewritten = SaleRequirements {
+    let rewritten = Requirements {
         are_statements_batched: true,
         ..requirements.clone()
     };
@@ -47,11 +47,11 @@ pub(crate) fn with_batched_statements(
 
 /// Returns the sale that the advice leads with: the reader's own, or its form [with batched
 /// statements](with_batched_statements).
-pub(crate) fn advised_sale(run: &Run, requirements: &SaleRequirements) -> SaleRequirements {
+pub(crate) fn advised_sale(run: &Run, requirements: &Requirements) -> Requirements {
     with_batched_statements(run, requirements).unwrap_or_else(|| requirements.clone())
 }
 
-impl SaleRequirements {
+impl Requirements {
     /// Returns the requirements that a reader's own sale ran with, or else the defaults.
     pub fn of(run: &Run) -> Self {
         let sale = run.plan.own_sale.as_ref();
@@ -94,7 +94,7 @@ impl SaleRequirements {
 }
 
 /// Names the delay that the advice assumes, if the reader's `requirements` have none.
-pub(crate) fn assumed_delay(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+pub(crate) fn assumed_delay(run: &Run, requirements: &Requirements) -> Option<Text> {
     if requirements.rtt_ms.is_some() || !requirements.has_simulated_network(run) {
         return None;
     }
@@ -104,7 +104,7 @@ pub(crate) fn assumed_delay(run: &Run, requirements: &SaleRequirements) -> Optio
 }
 
 /// Returns the command that measures the rates of the reader's deployment.
-pub(crate) fn compare_command(run: &Run, requirements: &SaleRequirements) -> String {
+pub(crate) fn compare_command(run: &Run, requirements: &Requirements) -> String {
     let database = requirements.database.or(run.product()).unwrap_or_default();
     let mut command = format!("flashlock compare --database {database}");
     // SQLite has no network and no replicas.

@@ -20,7 +20,7 @@ use flashlock_trial::queueing::PROMPT_S;
 pub(crate) use self::fit::{Assessment, Fit};
 pub(crate) use self::rate::{Basis, Speed};
 use crate::by_id;
-use crate::requirements::{Loss, SaleRequirements};
+use crate::requirements::{Loss, Requirements};
 use crate::run::{Condition, Expectation, Row, Run};
 
 /// The faults that measure how long sales stop when a server fails.
@@ -34,7 +34,7 @@ pub(crate) struct Candidate<'a> {
     pub run: &'a Run,
     /// The configuration's row among the results, which has its safety checks.
     pub row: &'a Row,
-    pub requirements: &'a SaleRequirements,
+    pub requirements: &'a Requirements,
     /// The condition whose measurements count.
     pub condition: Condition,
 }

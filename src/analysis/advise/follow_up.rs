@@ -6,7 +6,7 @@ use flashlock_trial::queueing::{Demand, MAP_RATES, MAP_UNITS};
 use super::candidate::{Candidate, Fit};
 use super::map::{Effort, map, sale};
 use super::ranking::{Field, Ranking, best_first};
-use crate::requirements::{Loss, SaleRequirements};
+use crate::requirements::{Loss, Requirements};
 use crate::run::{Condition, Row, Run};
 
 /// On shared cores, the p99 of one sale varies by about this factor.
@@ -55,7 +55,7 @@ fn conditions(run: &Run) -> impl Iterator<Item = Condition> {
 
 /// Returns the rows under `condition`, best first.
 fn safe_strategies(run: &Run, demand: Demand, condition: Condition) -> Vec<&Row> {
-    let requirements = SaleRequirements {
+    let requirements = Requirements {
         tolerated_loss: Loss::All,
         ..sale(demand)
     };
@@ -108,7 +108,7 @@ pub fn boundaries(run: &Run) -> Vec<(&Row, Demand)> {
 
 /// Returns the best two candidates of a reader's own sale, if noise could decide between them.
 pub fn undecided(run: &Run) -> Vec<Trial> {
-    let mut lenient = SaleRequirements::of(run);
+    let mut lenient = Requirements::of(run);
     let target_s = lenient.target_s();
     lenient.p99_ms = Some(target_s * NOISE * 1e3);
     let mut pair = best_first(Ranking::new(run, &lenient).eligible().collect());

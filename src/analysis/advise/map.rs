@@ -9,11 +9,11 @@ use serde::Serialize;
 
 use super::candidate::{Assessment, Candidate, Fit};
 use super::ranking::{Field, Ranking, best_first};
-use crate::requirements::{Loss, SaleRequirements};
+use crate::requirements::{Loss, Requirements};
 use crate::run::{Row, Run};
 
 /// The sale of each cell, row by row.
-static SALES: LazyLock<Vec<SaleRequirements>> = LazyLock::new(|| {
+static SALES: LazyLock<Vec<Requirements>> = LazyLock::new(|| {
     MAP_UNITS
         .into_iter()
         .flat_map(|units| MAP_RATES.map(|rate| sale(Demand::spike(units, rate))))
@@ -21,13 +21,13 @@ static SALES: LazyLock<Vec<SaleRequirements>> = LazyLock::new(|| {
 });
 
 /// Returns the requirements of a cell.
-pub(super) fn sale(demand: Demand) -> SaleRequirements {
-    SaleRequirements {
+pub(super) fn sale(demand: Demand) -> Requirements {
+    Requirements {
         stock: demand.units,
         buyers: Some(demand.buyers as u32),
         peak_rate_per_s: demand.buyers_per_s,
         p99_ms: Some(PROMPT_S * 1e3),
-        ..SaleRequirements::default()
+        ..Requirements::default()
     }
 }
 
@@ -112,7 +112,7 @@ pub(crate) fn most_named<'a, 'b>(cells: &'b [MapCell<'a>]) -> Vec<&'b MapCell<'a
         .unwrap_or_default()
 }
 
-/// Returns the released JSON field `map`, in which the service's batching and its queue follow the
+/// Returns the field `map` of `report.json`, in which the service's batching and its queue follow the
 /// designs with one order per transaction.
 pub(crate) fn mixed_map(run: &Run) -> Vec<MapCell<'_>> {
     let mut unbatched = safe(run, Field::Ordinary, Loss::Nothing);
@@ -133,9 +133,9 @@ fn cells<'a>(run: &'a Run, designs: &[&'a Row]) -> Vec<MapCell<'a>> {
 
 /// Returns the safe configurations of `field` that have a throughput.
 fn safe(run: &Run, field: Field, tolerated_loss: Loss) -> Vec<&Row> {
-    let requirements = SaleRequirements {
+    let requirements = Requirements {
         tolerated_loss,
-        ..SaleRequirements::default()
+        ..Requirements::default()
     };
     let ranked = Ranking::of(run, &requirements, field, run.headline_condition()).ranked;
     let rows = run.choices().chain(run.ordinary());
@@ -183,7 +183,7 @@ fn supersedes(run: &Run, simpler: &Row, row: &Row) -> bool {
 fn cell<'a>(
     run: &'a Run,
     designs: &[&'a Row],
-    requirements: &'a SaleRequirements,
+    requirements: &'a Requirements,
 ) -> Option<MapCell<'a>> {
     let condition = run.headline_condition();
     let candidate = |&row| Candidate {

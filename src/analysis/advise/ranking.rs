@@ -8,7 +8,7 @@ use flashlock_trial::plan::{Parameter, Transactions};
 
 use super::candidate::{Assessment, Candidate, Fit};
 use crate::by_id;
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::{Condition, Row, Run};
 
 /// Among configurations that miss the target, a simpler one may be slower by this factor.
@@ -35,7 +35,7 @@ pub(crate) enum Field {
 
 impl Field {
     /// Returns the field that is open to a team with these requirements.
-    pub(crate) fn of(requirements: &SaleRequirements) -> Self {
+    pub(crate) fn of(requirements: &Requirements) -> Self {
         if requirements.is_ordinary() {
             Self::Ordinary
         } else {
@@ -63,7 +63,7 @@ impl Field {
 
 impl<'a> Ranking<'a> {
     /// Ranks all configurations, under the measured condition that best matches `requirements`.
-    pub(crate) fn new(run: &'a Run, requirements: &'a SaleRequirements) -> Self {
+    pub(crate) fn new(run: &'a Run, requirements: &'a Requirements) -> Self {
         Self::of(
             run,
             requirements,
@@ -74,7 +74,7 @@ impl<'a> Ranking<'a> {
 
     pub(crate) fn of(
         run: &'a Run,
-        requirements: &'a SaleRequirements,
+        requirements: &'a Requirements,
         field: Field,
         condition: Condition,
     ) -> Self {
@@ -148,7 +148,7 @@ pub(crate) fn best_first(mut candidates: Vec<Candidate<'_>>) -> Vec<Candidate<'_
 
 /// Returns the condition closest to the value that `requirements` give the varied parameter, or the
 /// one that the run was asked for if they give none.
-fn matching_condition(run: &Run, requirements: &SaleRequirements) -> Condition {
+fn matching_condition(run: &Run, requirements: &Requirements) -> Condition {
     let Some(parameter) = run.varied_parameter() else {
         return Condition::BASE;
     };
@@ -173,7 +173,7 @@ fn matching_condition(run: &Run, requirements: &SaleRequirements) -> Condition {
 /// Names the requirements that the run did not measure under `condition`.
 pub(crate) fn unmeasured(
     run: &Run,
-    requirements: &SaleRequirements,
+    requirements: &Requirements,
     condition: Condition,
 ) -> Option<Text> {
     let mut missing = Vec::from_iter(

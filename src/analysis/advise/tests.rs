@@ -71,18 +71,18 @@ fn rates() -> Vec<Json> {
         .to_vec()
 }
 
-fn requirements(stock: f64, rate: f64) -> SaleRequirements {
-    SaleRequirements {
+fn requirements(stock: f64, rate: f64) -> Requirements {
+    Requirements {
         stock,
         buyers: Some(5 * rate as u32),
         peak_rate_per_s: rate,
         transactions: Some(Transactions::Ordinary),
         servers: vec!["redis".into()],
-        ..SaleRequirements::default()
+        ..Requirements::default()
     }
 }
 
-fn choice(run: &Run, requirements: &SaleRequirements) -> Option<String> {
+fn choice(run: &Run, requirements: &Requirements) -> Option<String> {
     Some(
         Ranking::new(run, requirements)
             .recommended()?
@@ -154,25 +154,25 @@ fn if_none_holds_the_closest_is_named_with_its_limit() {
 #[test]
 fn a_sale_that_just_holds_loses_its_tick_on_an_unmeasured_deployment() {
     let run = run_of(&rates());
-    let easy = || SaleRequirements {
+    let easy = || Requirements {
         p99_ms: Some(1000.0),
         ..requirements(50.0, 1000.0)
     };
     assert_eq!(choice(&run, &easy()).unwrap(), "lua-gate");
     for harder in [
-        SaleRequirements {
+        Requirements {
             replicated: Some(true),
             ..easy()
         },
-        SaleRequirements {
+        Requirements {
             database: Some(Product::Mysql),
             ..easy()
         },
-        SaleRequirements {
+        Requirements {
             hold_ms: Some(500.0),
             ..easy()
         },
-        SaleRequirements {
+        Requirements {
             rtt_ms: Some(20.0),
             ..easy()
         },
@@ -341,7 +341,7 @@ fn batching_ranks_after_a_read_and_before_buckets_flags_and_lua() {
         (Some(true), "batch"),
         (Some(false), "buckets"),
     ] {
-        let sale = SaleRequirements {
+        let sale = Requirements {
             batching,
             ..requirements(1000.0, 1000.0)
         };
@@ -365,7 +365,7 @@ fn a_batch_pays_for_the_extra_statements_of_each_order() {
     let run = run_with_batch();
     // Each process has one queue. With this round trip, two booked 187 orders/s on MySQL.
     for (processes, expected) in [(1, 85.0..105.0), (2, 170.0..210.0)] {
-        let sale = SaleRequirements {
+        let sale = Requirements {
             extra_statements: 5,
             processes: Some(processes),
             ..requirements(5000.0, 1000.0)

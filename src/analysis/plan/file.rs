@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
 
 use super::{PROCESSES, Plan};
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::Origin;
 
 /// The value of `--ordinary` that selects no design.
@@ -62,7 +62,7 @@ impl PlanFile {
         }
         // The measurements of a sale can be reported even if its requirements are not understood.
         if let Some(requirements) = fields.get_mut("requirements")
-            && SaleRequirements::deserialize(&*requirements).is_err()
+            && Requirements::deserialize(&*requirements).is_err()
         {
             *requirements = json!({});
         }

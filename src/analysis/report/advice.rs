@@ -14,12 +14,12 @@ use super::section::{
     servers_cell, setup, shortlist,
 };
 use crate::advise::{
-    Basis, Candidate, Fit, Ranking, Speed, advise_on_sale, advised_sale, assumed_delay, assumption,
-    best_first, compare_command, if_sustained, missing_replication, released, unmeasured,
+    Basis, Candidate, Fit, Ranking, Speed, advise, advised_sale, assumed_delay, assumption,
+    best_first, compare_command, if_sustained, json_fields, missing_replication, unmeasured,
     variations, with_batched_statements,
 };
 use crate::by_id;
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::Run;
 
 /// The most configurations that the table lists, and the most objections below it.
@@ -27,25 +27,24 @@ const RANKED_MAX: usize = 12;
 const RULED_OUT_MAX: usize = 4;
 
 /// Prints the advice on one screen, and then every configuration if the presentation is verbose.
-pub fn print(run: &Run, given: &SaleRequirements, presentation: &Presentation) {
+pub fn print(run: &Run, given: &Requirements, presentation: &Presentation) {
     let screen = terminal::summary(&summary(run, given), presentation.lang);
     print!("{}", screen.trim_start());
     if presentation.verbose {
         println!();
-        advise_on_sale(run, &given.clone().with_default_delay(run)).print();
+        advise(run, &given.clone().with_default_delay(run)).print();
     }
 }
 
 /// Returns the advice, with the measurements that it rests on.
-pub fn json(run: &Run, given: &SaleRequirements) -> Json {
+pub fn json(run: &Run, given: &Requirements) -> Json {
     let requirements = &given.clone().with_default_delay(run);
-    let mut json = json!(advise_on_sale(run, requirements));
+    let mut json = json!(advise(run, requirements));
     let ranking = Ranking::new(run, requirements).with_named_first();
-    json["requirements"] = json!(requirements);
     json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
-    released::add_to_advice(&mut json, run, requirements);
+    json_fields::add_to_advice(&mut json, run, requirements);
     json["measured_on"] = provenance(run, &ranking).to_string().into();
-    let answer = |sale: &SaleRequirements| Ranking::new(run, sale).answer().map(answer_json);
+    let answer = |sale: &Requirements| Ranking::new(run, sale).answer().map(answer_json);
     json["answer"] = json!(answer(requirements));
     json["answer_with_batched_statements"] =
         json!(with_batched_statements(run, requirements).and_then(|it| answer(&it)));
@@ -106,7 +105,7 @@ fn explain(answer: Candidate) -> Conclusion {
 
 /// Names the design. If the reader's extra statements decide against `batch`, it also judges them as the guide
 /// writes them, and puts that first.
-fn conclusions(run: &Run, requirements: &SaleRequirements) -> Vec<Conclusion> {
+fn conclusions(run: &Run, requirements: &Requirements) -> Vec<Conclusion> {
     let ranking = &Ranking::new(run, requirements);
     let answer = if run.is_own_sale() {
         ranking.recommended()
@@ -142,14 +141,14 @@ fn conclusions(run: &Run, requirements: &SaleRequirements) -> Vec<Conclusion> {
     ]
 }
 
-fn summary(run: &Run, given: &SaleRequirements) -> Summary {
+fn summary(run: &Run, given: &Requirements) -> Summary {
     let requirements = &given.clone().with_default_delay(run);
     // The table and its notes must agree with the first conclusion.
     let advised = advised_sale(run, requirements);
     let ranking = Ranking::new(run, &advised);
     let sale = demand_label(requirements.demand());
     let mut warnings = Vec::from_iter(assumed_delay(run, given));
-    if *given == SaleRequirements::default() {
+    if *given == Requirements::default() {
         warnings.push(text!("advice-no-requirements"));
     }
     if !run.is_own_sale() {
@@ -290,7 +289,7 @@ mod tests {
     use crate::advise::built_in_run;
 
     fn postgres() -> Run {
-        built_in_run(&SaleRequirements::default()).unwrap()
+        built_in_run(&Requirements::default()).unwrap()
     }
 
     fn advice(run: &Run, requirements: &str) -> Json {

@@ -155,8 +155,8 @@ pub(super) fn has_other_rate(row: &Row, baseline: &Run) -> bool {
     row.trial.workload() == Workload::Steady && baseline.loads().iter().any(differs)
 }
 
-/// Returns whether `baseline` ran the closed loop of `row` with another number of clients, as earlier releases did
-/// for batched strategies. The two rates then say nothing about a change in speed.
+/// Returns whether `baseline` ran the closed loop of `row` with another number of clients. The two rates
+/// then say nothing about a change in speed.
 pub(super) fn has_other_clients(row: &Row, baseline: &Run) -> bool {
     let differs = |old: &Row| old.name == row.name && old.trial.crowd != row.trial.crowd;
     row.trial.rate.is_none()

@@ -93,7 +93,6 @@ impl Kind {
 pub(super) fn ask(
     input: &mut impl BufRead,
     output: &mut impl Write,
-    skipped: &[&str],
     language: Language,
     validate: impl Fn(&str) -> Result<(), String>,
 ) -> io::Result<String> {
@@ -104,8 +103,7 @@ pub(super) fn ask(
         prompt,
     } in questions()
     {
-        let applies = field != "extra_statements" || document.contains(ORDINARY);
-        if skipped.contains(&field) || !applies {
+        if field == "extra_statements" && !document.contains(ORDINARY) {
             continue;
         }
         loop {

@@ -27,7 +27,7 @@ impl Condition {
     }
 
     /// Returns the delay that the condition adds, if that is what is varied.
-    pub fn rtt_ms(self) -> Option<f64> {
+    pub(crate) fn rtt_ms(self) -> Option<f64> {
         self.value_of(Parameter::RttMs)
     }
 

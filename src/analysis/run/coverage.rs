@@ -1,27 +1,21 @@
 //! Compares what a run contains with its plan and with the full fault matrix.
 
+mod planned;
+
 use std::sync::LazyLock;
 
-use flashlock_lab::server::Product;
 use flashlock_platform::facts::Facts;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::fault::{self, Cell, Expect, FaultPlan, Setup};
+use flashlock_trial::SKIPPED_SECTION;
+use flashlock_trial::fault::{self, Cell, Expect, Setup};
 use flashlock_trial::plan::Workload;
-use flashlock_trial::{MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION};
 
+use self::planned::planned_scenarios;
 use super::{Origin, Row, Run};
-use crate::plan::Servers;
 
 /// Every fault scenario. Related faults are adjacent, and seeded bugs come last.
 static MATRIX: LazyLock<Vec<Cell>> = LazyLock::new(|| fault::matrix().collect());
-
-/// The faults of the release 222d87d, whose runs did not record their number of scenarios.
-const FIRST_FAULTS: &str = "holder_pause long_pause long_work long_work_unrenewed holder_kill \
-    reply_drop renewal_fail_once lock_blackhole redis_empty redis_kill_aof_tail redis_failover \
-    redis_failover_stale evict script_flush redlock_amnesia redlock_minority redlock_majority \
-    node_hang redis_down zk_node_deleted zk_leader_kill clock_step clock_step_minority \
-    clock_step_service db_restart db_slow release_before_commit read_before_lock constant_token";
 
 impl Run {
     /// Returns whether the run stopped before it had written all planned journals.
@@ -32,51 +26,26 @@ impl Run {
         match &self.origin {
             Origin::InProgress | Origin::Other => false,
             Origin::UnfinishedOnTarget => true,
-            Origin::Faults(plan) => self.faults().len() < self.planned_scenarios(plan),
+            Origin::Faults(_) => self.lacks_faults(),
             Origin::Comparison | Origin::BuiltIn => !self.is_remote() && self.lacks_last_stage(),
         }
     }
 
     fn lacks_last_stage(&self) -> bool {
-        let plan = &self.plan;
         let has_expiry_trial = self.rows_with(Workload::Expiry).next().is_some();
         // A plan that names only the control has no expiry trial.
         let has_subject =
-            self.choices().next().is_some() || plan.strategies != [StrategyKind::NoLock];
+            self.choices().next().is_some() || self.plan.strategies != [StrategyKind::NoLock];
         let lacks_expiry_trials = has_subject && !has_expiry_trial;
 
-        let plans_faults = plan.database == Product::Postgres
-            && plan.servers != Servers::Config
-            && plan.vary.is_none();
-        let faults = FaultPlan::holder_pause(self.results().iter().map(Row::kind).collect());
-        // Releases that did not record the number ran these scenarios only on PostgreSQL.
-        let unrecorded = || {
-            if plans_faults {
-                faults.cells().len()
-            } else {
-                0
-            }
-        };
-        let lacks_faults =
-            self.faults().len() < self.recorded_scenarios().unwrap_or_else(unrecorded);
-
-        self.results().is_empty() || lacks_expiry_trials || lacks_faults || self.lacks_crashes()
+        self.results().is_empty()
+            || lacks_expiry_trials
+            || self.lacks_faults()
+            || self.lacks_crashes()
     }
 
-    /// Returns how many scenarios `plan` selected when it ran. The matrix may have grown since.
-    fn planned_scenarios(&self, plan: &FaultPlan) -> usize {
-        let existed = |cell: &&Cell| {
-            let is_new_design =
-                cell.variant().is_some() || cell.strategy.parse() == Ok(StrategyKind::DbBuckets);
-            !is_new_design && FIRST_FAULTS.split(' ').any(|name| name == cell.fault.name)
-        };
-        self.recorded_scenarios()
-            .unwrap_or_else(|| plan.cells().iter().filter(existed).count())
-    }
-
-    fn recorded_scenarios(&self) -> Option<usize> {
-        let matrix = self.environment.get(MATRIX_SECTION)?;
-        matrix.get(SCENARIOS_FIELD)?.parse().ok()
+    fn lacks_faults(&self) -> bool {
+        self.faults().len() < planned_scenarios(self)
     }
 
     /// Returns the servers that were skipped because they are not installed, with their packages.

@@ -46,7 +46,7 @@ impl Run {
             .filter(move |row| row.trial.workload() == workload)
     }
 
-    pub(crate) fn rows_without_faults(&self) -> impl Iterator<Item = &Row> {
+    pub fn rows_without_faults(&self) -> impl Iterator<Item = &Row> {
         self.rows
             .iter()
             .take_while(|row| row.group != Group::Faults)

@@ -68,7 +68,7 @@ impl Model {
 
 impl Run {
     /// Fits the model of `row`'s configuration, if it is unbatched and ran at two delays.
-    pub fn model(&self, row: &Row) -> Option<Model> {
+    pub(crate) fn model(&self, row: &Row) -> Option<Model> {
         let distance = |ms: &f64| (ms - CROSS_ZONE_RTT_MS).abs();
         let delay_ms = self
             .conditions()
@@ -129,7 +129,7 @@ impl Run {
 /// Returns the time per order that each millisecond adds, between two delays that are `added_ms` apart.
 /// It uses the median of `pairs` if there are any, which one disturbed slice does not move.
 fn slope(near: &Row, far: &Row, added_ms: f64, pairs: Option<Vec<f64>>) -> Option<f64> {
-    // The proxy may add somewhat more than it is asked to. Earlier releases did not measure that.
+    // The proxy may add somewhat more than it is asked to.
     let measured = far
         .figure(ROUND_TRIP.name)
         .zip(near.figure(ROUND_TRIP.name));

@@ -113,7 +113,7 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
     let rows: Result<Vec<_>, _> = rows.map(|row| row.restore(is_remote, omitted)).collect();
     let mut rows = rows.map_err(io::Error::other)?;
 
-    // Reports of earlier releases lack the rates of each block, so only their intervals can show a
+    // A report can lack the rates of each block, and then only its intervals can show a
     // difference. They must not if the A/A check did not pass.
     if is_unvouched {
         for rate in rows

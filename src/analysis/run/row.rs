@@ -95,11 +95,6 @@ pub struct Row {
 }
 
 impl Row {
-    /// Returns whether every trial sold out, apart from the void ones.
-    pub fn always_sold_out(&self) -> bool {
-        self.sold_out_in + self.void == self.trials
-    }
-
     /// Returns the row's strategy.
     pub fn kind(&self) -> StrategyKind {
         self.trial.kind()
@@ -276,7 +271,7 @@ impl Row {
     }
 
     /// Returns the value of the metric `name` in each block that measured it.
-    pub fn samples(&self, name: &str) -> Vec<f64> {
+    pub(crate) fn samples(&self, name: &str) -> Vec<f64> {
         self.samples
             .get(name)
             .into_iter()
@@ -338,7 +333,7 @@ impl Row {
         failure_of(self.fault_note.as_deref())
     }
 
-    /// Returns whether a journal of an earlier release lacks the final state of the gate.
+    /// Returns whether a journal lacks the final state of the gate.
     pub(crate) fn lacks_gate(&self) -> bool {
         self.checks.values().any(Finding::lacks_gate)
     }

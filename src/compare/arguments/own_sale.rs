@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use flashlock_analysis::plan::{OwnSale, Plan, Servers};
-use flashlock_analysis::requirements::{COUNT_MAX, SaleRequirements};
+use flashlock_analysis::requirements::{COUNT_MAX, Requirements};
 use flashlock_lab::server::Product;
 use flashlock_service::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, Conditions, Variant};
@@ -12,15 +12,11 @@ use flashlock_trial::spike::SALE_LIMIT;
 /// Makes `plan` run the sale that `file` describes.
 pub(super) fn apply(plan: &mut Plan, file: &Path) -> Result<(), String> {
     let (requirements, source) =
-        SaleRequirements::from_file(file).map_err(|error| error.to_string())?;
+        Requirements::from_file(file).map_err(|error| error.to_string())?;
     configure(plan, &requirements, source).map_err(|error| format!("{}: {error}", file.display()))
 }
 
-fn configure(
-    plan: &mut Plan,
-    requirements: &SaleRequirements,
-    source: String,
-) -> Result<(), String> {
+fn configure(plan: &mut Plan, requirements: &Requirements, source: String) -> Result<(), String> {
     let stock = requirements.stock;
     if stock == 0.0 {
         return Err("stock must be a whole number from 1 to 1,000,000".to_string());
@@ -72,7 +68,7 @@ fn configure(
     Ok(())
 }
 
-fn choose_ordinary(plan: &mut Plan, requirements: &SaleRequirements) -> Result<(), String> {
+fn choose_ordinary(plan: &mut Plan, requirements: &Requirements) -> Result<(), String> {
     if !plan.named.ordinary {
         let designs = requirements.is_ordinary().then(Variant::candidates);
         plan.ordinary = designs.into_iter().flatten().collect();
@@ -91,7 +87,7 @@ fn choose_ordinary(plan: &mut Plan, requirements: &SaleRequirements) -> Result<(
     Ok(())
 }
 
-fn conditions(plan: &Plan, requirements: &SaleRequirements) -> Result<Conditions, String> {
+fn conditions(plan: &Plan, requirements: &Requirements) -> Result<Conditions, String> {
     let flags = plan.conditions;
     let mut conditions = Conditions {
         processes: agree("processes", flags.processes, requirements.processes)?,

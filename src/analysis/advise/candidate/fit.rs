@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::Candidate;
 use crate::plan::Servers;
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::{Condition, Rate, Rates, Row};
 
 /// The longest predicted wait without `p99_ms`. After this time, requests are refused and retried,
@@ -182,7 +182,7 @@ impl<'a> Candidate<'a> {
         }
         let room_ms = (ROOM_FOR_ESTIMATES - 1.0) * unmeasured_ms;
         if room_ms > 0.0 {
-            let requirements = &SaleRequirements {
+            let requirements = &Requirements {
                 rtt_ms: Some(self.rtt_ms() + room_ms),
                 ..self.requirements.clone()
             };
@@ -207,7 +207,7 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Earlier releases measured refusals only on loopback, and a delay can only lower them.
+    /// Falls back on the refusals on loopback, because a delay can only lower them.
     fn refusals(&self, rates: Rates) -> Rate {
         let on_loopback = || self.run.rates(self.row, Condition::BASE)?.refusals;
         rates

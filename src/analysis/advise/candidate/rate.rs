@@ -234,7 +234,7 @@ impl Candidate<'_> {
 
     /// At worst, a refusal on a connection of its own consists of round trips alone.
     fn extrapolated_refusals(&self, shorter: &[(f64, Rates)]) -> Option<Rate> {
-        // Earlier releases measured refusals only on loopback, which says too little about a delay.
+        // Refusals that were measured only on loopback say too little about a delay.
         self.measured().refusals()?;
         let (measured_ms, mut rate) = shorter
             .iter()

@@ -28,7 +28,7 @@ impl JavaSale {
     }
 
     fn is_ticked(&self, run: &Run, limit_s: f64) -> bool {
-        let sale = SaleRequirements {
+        let sale = Requirements {
             rtt_ms: Some(1.0),
             p99_ms: Some(limit_s * 1e3),
             extra_statements: self.extra_statements,
@@ -46,7 +46,7 @@ fn mysql() -> Run {
     built_in_run(&sale("database = 'mysql'")).unwrap()
 }
 
-fn ordinary(toml: &str) -> SaleRequirements {
+fn ordinary(toml: &str) -> Requirements {
     sale(&format!("{toml}, transactions = 'ordinary', p99_ms = 1000"))
 }
 
@@ -107,7 +107,7 @@ fn every_deployment_has_an_answer_and_a_longer_delay_gains_no_tick() {
             ));
             let run = built_in_run(&deployment).unwrap();
             for _ in 0..2 {
-                let mut sale = SaleRequirements {
+                let mut sale = Requirements {
                     database: deployment.database,
                     replicated: deployment.replicated,
                     skus: [1, 1, 4, 20].choose(&mut rng).copied(),

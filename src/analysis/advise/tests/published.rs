@@ -20,12 +20,12 @@ fn published(name: &str) -> Run {
     load_run_or_report(format!("../../docs/results/{name}").as_ref()).unwrap()
 }
 
-pub(super) fn sale(toml: &str) -> SaleRequirements {
+pub(super) fn sale(toml: &str) -> Requirements {
     toml::from_str(&toml.replace(", ", "\n")).unwrap()
 }
 
 /// Returns the names of the designs that get a tick, from the simplest.
-pub(super) fn ticks(run: &Run, sale: &SaleRequirements) -> Vec<String> {
+pub(super) fn ticks(run: &Run, sale: &Requirements) -> Vec<String> {
     let ranked = Ranking::new(run, sale).ranked.into_iter();
     ranked
         .filter(|it| it.assess().fit == Fit::Holds)
@@ -33,7 +33,7 @@ pub(super) fn ticks(run: &Run, sale: &SaleRequirements) -> Vec<String> {
         .collect()
 }
 
-pub(super) fn candidate<'a>(run: &'a Run, sale: &'a SaleRequirements, name: &str) -> Candidate<'a> {
+pub(super) fn candidate<'a>(run: &'a Run, sale: &'a Requirements, name: &str) -> Candidate<'a> {
     let Ranking {
         ranked, ruled_out, ..
     } = Ranking::new(run, sale);
@@ -45,11 +45,11 @@ pub(super) fn candidate<'a>(run: &'a Run, sale: &'a SaleRequirements, name: &str
 }
 
 /// The values include the sizes and the delay of the real sales, which overrule the model.
-pub(super) fn random_sale(rng: &mut StdRng) -> SaleRequirements {
+pub(super) fn random_sale(rng: &mut StdRng) -> Requirements {
     let mut any = |values: &[f64]| *values.choose(rng).unwrap();
     let rate = any(&[400.0, 1000.0, 3000.0, 5000.0, 10_000.0]);
     let is_ordinary = any(&[0.0, 1.0]) > 0.0;
-    SaleRequirements {
+    Requirements {
         stock: any(&[20.0, 100.0, 300.0, 1000.0, 3000.0]),
         buyers: Some((rate * any(&[1.0, 5.0, 5.0, 20.0])) as u32),
         peak_rate_per_s: rate,
@@ -63,13 +63,13 @@ pub(super) fn random_sale(rng: &mut StdRng) -> SaleRequirements {
             0
         },
         tolerated_loss: Loss::Second,
-        ..SaleRequirements::default()
+        ..Requirements::default()
     }
 }
 
 #[test]
 fn an_easier_sale_or_a_faster_network_never_loses_a_tick() {
-    let reliefs: [fn(&mut SaleRequirements, f64); 7] = [
+    let reliefs: [fn(&mut Requirements, f64); 7] = [
         |sale, share| sale.stock *= share,
         |sale, share| sale.buyers = sale.buyers.map(|it| (f64::from(it) * share) as u32),
         |sale, share| sale.peak_rate_per_s *= share,
@@ -110,7 +110,7 @@ fn the_design_of_each_cell_gets_a_tick_at_the_rate_of_the_summary() {
         cells.retain(|cell| cell.assessment.fit == Fit::Holds);
         assert!(!cells.is_empty(), "{name}");
         for MapCell { demand, design, .. } in cells {
-            let sale = SaleRequirements {
+            let sale = Requirements {
                 rtt_ms: Some(run.added_rtt_ms(run.headline_condition())),
                 transactions: (design.trial.transactions() == Transactions::Ordinary)
                     .then_some(Transactions::Ordinary),
@@ -151,7 +151,7 @@ fn the_built_in_rates_give_the_advice_of_the_published_reports() {
             "run docs/results/rates.sh"
         );
         for case in 0..CASES {
-            let sale = SaleRequirements {
+            let sale = Requirements {
                 failover: case % 2 == 0,
                 ..random_sale(&mut rng)
             };
@@ -218,7 +218,7 @@ fn a_file_without_buyers_learns_how_its_design_fares_if_the_rate_lasts() {
     let run = published("mysql");
     let brief = sale("stock = 100, peak_rate_per_s = 10000, rtt_ms = 1, transactions = 'ordinary'");
     assert_eq!(brief.demand().buyers, 500.0);
-    let advice = advise_on_sale(&run, &brief);
+    let advice = advise(&run, &brief);
     let reasons = advice.ranked[0].reasons.join(" ");
     assert!(
         reasons.contains("50,000 buyers come. This design is not shown to hold"),
@@ -226,7 +226,7 @@ fn a_file_without_buyers_learns_how_its_design_fares_if_the_rate_lasts() {
     );
     assert!(advice.would_change_it[0].contains("lasts for 5 s"));
     assert_eq!(
-        SaleRequirements {
+        Requirements {
             buyers: Some(500),
             ..brief
         }

@@ -6,7 +6,7 @@ use flashlock_trial::metrics::{outage, steady};
 use flashlock_trial::plan::{Listing, Purpose, Transactions, Workload};
 use serde_json::{Value as Json, json};
 
-use crate::advise::{Assessment, Effort, MapCell, map, map_of, mixed_map, most_named, released};
+use crate::advise::{Assessment, Effort, MapCell, json_fields, map, map_of, mixed_map, most_named};
 use crate::run::{Condition, Group, NO_OVERSELLING, Row, Run};
 
 const SCHEMA_VERSION: u8 = 2;
@@ -47,7 +47,7 @@ pub(in crate::report) fn report(run: &Run) -> Json {
         "curves": curves,
         "faults": run.faults(),
     });
-    released::add_to_report(&mut report, run);
+    json_fields::add_to_report(&mut report, run);
     report
 }
 

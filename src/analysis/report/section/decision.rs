@@ -134,7 +134,7 @@ fn servers(run: &Run, row: &Row) -> Text {
     }
 }
 
-/// A sweep does not repeat the faults, and earlier releases ran them without the default delay.
+/// Notes if the faults ran under another condition than the summary's, as in a sweep, which does not repeat them.
 fn other_condition(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
     let differs =

@@ -45,8 +45,8 @@ pub(super) fn notes(run: &Run) -> Vec<Text> {
         .collect()
 }
 
-/// Names the servers that were skipped, the limits of the machine, and the evidence that an earlier
-/// release did not record.
+/// Names the servers that were skipped, the limits of the machine, and the evidence that the
+/// journals lack.
 pub(super) fn omissions(run: &Run) -> impl Iterator<Item = Text> {
     let gates = unrecorded_gates(run.rows().iter());
     skipped(run)
@@ -56,7 +56,7 @@ pub(super) fn omissions(run: &Run) -> impl Iterator<Item = Text> {
         .chain(gates)
 }
 
-/// Counts the rows in which an earlier release did not record the gate, if there are any.
+/// Counts the rows whose journals lack the final state of the gate, if there are any.
 pub(in crate::report) fn unrecorded_gates<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<Text> {
     let count = rows.filter(|row| row.lacks_gate()).count();
     (count > 0).then(|| text!("summary-gate-not-recorded", count = count))

@@ -16,11 +16,11 @@ use super::explanation::{code_reference, description};
 use super::performance::metrics_table;
 use super::{command, notes, setup};
 use crate::advise::{Candidate, Fit, Ranking, assumption, best_first, flag_caveat, variations};
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::{Condition, Row, Run, Stall};
 
 pub(super) fn summary(run: &Run, dir: &str) -> Summary {
-    let requirements = SaleRequirements::of(run);
+    let requirements = Requirements::of(run);
     let ranking = Ranking::new(run, &requirements);
     let candidates = [
         ranking.ranked.clone(),
@@ -118,7 +118,7 @@ fn sell_out_cell(row: &Row) -> Cell {
     }
 }
 
-fn header(run: &Run, requirements: &SaleRequirements) -> Text {
+fn header(run: &Run, requirements: &Requirements) -> Text {
     let mut deployment = setup::deployment(run, &[Condition::BASE]);
     deployment.push(match requirements.batching {
         _ if requirements.is_ordinary() => text!("own-sale-ordinary"),
@@ -206,7 +206,7 @@ fn fast_but_ruled_out(ranking: &Ranking) -> Vec<Text> {
     .collect()
 }
 
-fn alternatives(run: &Run, requirements: &SaleRequirements) -> Option<Text> {
+fn alternatives(run: &Run, requirements: &Requirements) -> Option<Text> {
     let variations = variations(run, requirements);
     (!variations.is_empty()).then(|| {
         text!(
@@ -273,7 +273,7 @@ fn chart(run: &Run) -> Option<Chart> {
         })
         .collect();
     let facts = vec![
-        header(run, &SaleRequirements::of(run)),
+        header(run, &Requirements::of(run)),
         Text::List(setup::machine(run, &[Condition::BASE])),
     ];
     let mut caption = vec![text!("decision-condition", facts = Text::Clauses(facts))];

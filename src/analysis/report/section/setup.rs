@@ -46,7 +46,7 @@ pub(super) fn statement_with_load(run: &Run, conditions: &[Condition], load: Vec
     text!("decision-condition", facts = Text::List(facts.concat()))
 }
 
-/// States the exception to the run's number of clients. Earlier releases made it only for the ordinary `batch`.
+/// States the exception to the run's number of clients.
 pub(super) fn batch_clients(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
     let usual = representatives(run, &[condition]).first()?.trial.crowd;

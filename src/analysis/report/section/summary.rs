@@ -8,7 +8,7 @@ use super::contender::{Contender, Group, contenders};
 use super::decision::{self, shortlist};
 use super::{answer, brief, faults, first_chart, locks, map, notes, overview, own_sale, setup};
 use crate::advise::{Field, MapCell, Ranking, missing_replication, most_named};
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::{Expectation, Row, Run};
 
 /// The most names or objections that the summary lists at once.
@@ -37,7 +37,7 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     }
     summary
         .warnings
-        .extend(missing_replication(run, &SaleRequirements::of(run)));
+        .extend(missing_replication(run, &Requirements::of(run)));
     summary.warnings.extend(problems(run));
     summary.warnings.extend(locks::failures(run));
     summary.warnings.extend(not_started(run, dir));
@@ -142,7 +142,7 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
 
 /// Explains why there is no map although the run is ranked.
 fn objections(run: &Run) -> Vec<Text> {
-    let requirements = SaleRequirements::default();
+    let requirements = Requirements::default();
     let ranking = Ranking::of(run, &requirements, Field::All, run.headline_condition());
     if let Some(simplest) = ranking.ranked.first() {
         return vec![text!("summary-no-rates", row = simplest.row.label())];

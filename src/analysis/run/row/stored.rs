@@ -16,7 +16,7 @@ use crate::run::fault::Confirmation;
 use crate::run::metrics::Samples;
 use crate::run::suspension::Suspensions;
 
-/// The fields of a row in `report.json`. Earlier releases wrote fewer of them.
+/// The fields of a row in `report.json`. Those with a default can be absent.
 #[derive(Deserialize)]
 pub(in crate::run) struct StoredRow {
     name: String,

@@ -188,7 +188,7 @@ fn changed_timeouts(run: &Run, rows: &[&Row]) -> Option<Text> {
     if uses(Server::Redis) {
         sentences.push(text!("outage-timeouts-sentinel"));
     }
-    // The release that froze nothing also measured its outages with the lab's short tick.
+    // A complete run without freezes has measured its outages with the lab's short tick.
     let has_freezes = rows
         .iter()
         .any(|row| scenario(run, row, &PROCESS_FREEZE).is_some());

@@ -1,5 +1,5 @@
-//! The released JSON fields that no summary shows: the named recommendations, their ties, and
-//! `redis_in_front`.
+//! The fields of `report.json` and `advise --json` that no summary shows: the named recommendations,
+//! their ties, and `redis_in_front`.
 
 use flashlock_trial::plan::Transactions;
 use serde::Serialize;
@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use super::candidate::Candidate;
 use super::ranking::{Field, Ranking, SIMILAR_WAIT, best_first};
-use crate::requirements::SaleRequirements;
+use crate::requirements::Requirements;
 use crate::run::{Condition, Row, Run, Standing};
 
 const LOSER_P99: &str = "loser_p99_ms";
@@ -38,7 +38,7 @@ enum Need {
 
 /// Adds the fields to the content of `report.json`.
 pub(crate) fn add_to_report(report: &mut Json, run: &Run) {
-    let requirements = SaleRequirements::of(run);
+    let requirements = Requirements::of(run);
     for (name, field) in [
         ("recommendation", Field::of(&requirements)),
         ("unbatched_recommendation", Field::Unbatched),
@@ -58,7 +58,7 @@ pub(crate) fn add_to_report(report: &mut Json, run: &Run) {
 }
 
 /// Adds the spike's comparison for the reader's kind of transaction to the output of `advise --json`.
-pub(crate) fn add_to_advice(advice: &mut Json, run: &Run, sale: &SaleRequirements) {
+pub(crate) fn add_to_advice(advice: &mut Json, run: &Run, sale: &Requirements) {
     let comparison = redis_in_front(run).into_iter().find(|it| {
         if sale.is_ordinary() {
             it.with.trial.transactions() == Transactions::Ordinary
@@ -69,7 +69,7 @@ pub(crate) fn add_to_advice(advice: &mut Json, run: &Run, sale: &SaleRequirement
     advice["redis_in_front"] = json!(comparison.map(RedisInFront::to_json));
 }
 
-fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condition) -> Json {
+fn recommendations(run: &Run, requirements: &Requirements, condition: Condition) -> Json {
     let choice = |field| {
         let ranking = Ranking::of(run, requirements, field, condition).with_named_first();
         let best = ranking.named()?;
@@ -86,7 +86,7 @@ fn recommendations(run: &Run, requirements: &SaleRequirements, condition: Condit
 }
 
 impl<'a> Ranking<'a> {
-    /// Returns the candidate that released JSON fields name, which need not hold.
+    /// Returns the candidate that these fields name, which need not hold.
     fn named(&self) -> Option<Candidate<'a>> {
         let selling = self.eligible().filter(Candidate::sells_in_time);
         best_first(selling.collect())
@@ -95,7 +95,7 @@ impl<'a> Ranking<'a> {
             .filter(|best| best.run.is_ranked())
     }
 
-    /// Makes [`Self::named`] the first of `ranked`, where programs expect it.
+    /// Makes [`Self::named`] the first of `ranked`, as `advise --json` documents it.
     pub(crate) fn with_named_first(mut self) -> Self {
         if let Some(named) = self.named() {
             self.ranked.retain(|it| it.row.name != named.row.name);
