@@ -23,7 +23,6 @@ use flashlock_trial::plan::{CONTROL, Trial};
 use flashlock_trial::stored::StoredJournal;
 use flashlock_trial::{metrics, stats};
 use serde::{Serialize, Serializer};
-use strum::IntoEnumIterator;
 
 pub(super) use self::stored::StoredRow;
 use super::Group;
@@ -135,8 +134,7 @@ impl Row {
             }
         }
 
-        let position = |row: &Self| StrategyKind::iter().position(|kind| kind == row.kind());
-        rows.sort_by_key(|row| (row.trial.fault.clone(), position(row)));
+        rows.sort_by_key(|row| (row.trial.fault.clone(), row.kind().spec().rank));
         Ok(rows)
     }
 

@@ -111,7 +111,7 @@ fn a_missing_server_is_named_before_anything_is_written() {
 
 #[test]
 fn unsafe_variants_need_allow_control() {
-    for variant in ["--flaw=trust-redis", "--plant=constant-token"] {
+    for variant in ["--flaw=trust-redis", "--flaw=constant-token"] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashlock"));
         // The database cannot be opened, so that no service is left running if this test fails.
         command.args(["serve", variant, "--database-url=sqlite:/dev/null/none"]);

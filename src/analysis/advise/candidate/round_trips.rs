@@ -1,6 +1,6 @@
 //! Counts the round trips of a design, from which its rates are estimated beyond the measured delays.
 
-use flashlock_service::domain::strategy::{Family, StrategyKind};
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::ordinary::{CONNECTIONS_MAX, THREADS};
 use flashlock_trial::plan::{Contention, Deduction, Front};
 
@@ -31,8 +31,23 @@ impl Candidate<'_> {
             (Some(Deduction::InsertOnly), _) => (3.0, 0.0),
             (None, StrategyKind::DbConditionalUpdate | StrategyKind::DbBuckets) => (2.0, 0.0),
             (None, StrategyKind::RedisLua) => (3.0, 0.0),
-            (None, kind) if kind.spec().family == Family::Lock => (6.0, 5.0),
-            (None, _) => (6.0, 3.0),
+            (
+                None,
+                StrategyKind::RedisSetNx
+                | StrategyKind::Redlock
+                | StrategyKind::Rslock
+                | StrategyKind::Zookeeper
+                | StrategyKind::Etcd
+                | StrategyKind::DbUniqueInsert,
+            ) => (6.0, 5.0),
+            (
+                None,
+                StrategyKind::DbForUpdate
+                | StrategyKind::DbVersion
+                | StrategyKind::DbAdvisory
+                | StrategyKind::RedisWatch
+                | StrategyKind::NoLock,
+            ) => (6.0, 3.0),
         };
         let front = match trial.front() {
             Some(Front::Read | Front::SharedRead) => 2.0,
