@@ -10,7 +10,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::ValueEnum;
 use flashlock_lab::partition::Partition;
 use flashlock_lab::proxy::Proxy;
 use flashlock_lab::server::Product;
@@ -44,8 +43,8 @@ pub enum Setup {
     Ensemble,
     /// Redis has a replica.
     Replica,
-    /// The victim runs with the named seeded bug.
-    Planted(&'static str),
+    /// The victim runs with this seeded bug.
+    Planted(Flaw),
 }
 
 /// A set of the victim's connections.
@@ -148,12 +147,7 @@ pub fn topology(
             servers.get_mut(1).ok_or_else(no_redis)?.layout = Layout::RedisWithReplica;
         }
         Setup::Planted(bug) => {
-            // The released list of seeded bugs cannot grow, so newer ones are flawed handlers.
-            let variable = match Flaw::from_str(bug, false) {
-                Ok(_) => "FLASHLOCK_FLAW",
-                Err(_) => "FLASHLOCK_PLANT",
-            };
-            victim.env.push((variable, bug.to_string()));
+            victim.env.push(("FLASHLOCK_FLAW", bug.to_string()));
             rival.has_jobs = false;
         }
     }

@@ -1,6 +1,7 @@
 //! Bugs that are seeded into the victim, to show that the checks detect them.
 
 use flashlock_service::domain::strategy::Fencing;
+use flashlock_service::strategy::Flaw;
 
 use super::process::{HOLDER_PAUSE, READ};
 use super::*;
@@ -28,7 +29,7 @@ pub(crate) const RELEASE_BEFORE_COMMIT: Fault = Fault {
         cells(Quick, ALL_LOCKS, &[Fence], WRITE, Holds,
             ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
-    setup: Setup::Planted("release-before-commit"),
+    setup: Setup::Planted(Flaw::ReleaseBeforeCommit),
     witness: |testbed| Box::pin(available_stock(testbed)),
     ..DEFAULTS
 };
@@ -44,7 +45,7 @@ pub(crate) const READ_BEFORE_LOCK: Fault = Fault {
         cells(Full, ALL_LOCKS, &[Lease], READ, Oversells,
             "SELECT 1", "The lease is valid, but the value was read before locking."),
     ],
-    setup: Setup::Planted("read-before-lock"),
+    setup: Setup::Planted(Flaw::ReadBeforeLock),
     ..RELEASE_BEFORE_COMMIT
 };
 
@@ -62,7 +63,7 @@ pub(crate) const CONSTANT_TOKEN: Fault = Fault {
         cells(Full, REMOTE_TOKEN_LOCKS, &[Fence], WRITE, Holds,
             ABORTED, "Fencing rejects the write, because a newer holder exists."),
     ],
-    setup: Setup::Planted("constant-token"),
+    setup: Setup::Planted(Flaw::ConstantToken),
     breaks: &["L3"],
     ..HOLDER_PAUSE
 };
@@ -77,7 +78,7 @@ const LEAKED_RESERVATION: Fault = Fault {
         cells(Quick, Only(&[RedisLua]), &[Unguarded], WRITE, Holds,
             "UPDATE 1", "The gate keeps a reservation that belongs to no order."),
     ],
-    setup: Setup::Planted("leak-reservation"),
+    setup: Setup::Planted(Flaw::LeakReservation),
     breaks: &["S2"],
     leases: 0,
     ..HOLDER_PAUSE
