@@ -21,9 +21,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::Trial;
 
-/// The earlier name of [`EventKind`].
-pub use self::EventKind as What;
-
 type Text = Cow<'static, str>;
 
 /// The line number of the first event in a journal file.

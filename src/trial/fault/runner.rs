@@ -108,25 +108,6 @@ pub async fn run_cells(
     run_jobs(&runner, jobs(cells, out)).await
 }
 
-/// Runs the plan's cells on PostgreSQL and writes one journal per attempt to `out`.
-///
-/// Every testbed has its own servers, so concurrent faults do not affect each other.
-pub async fn play(lab: &Lab, plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    play_on(lab, plan, Product::Postgres, Conditions::default(), out).await
-}
-
-/// Like [`play`], on any database server and under fixed conditions.
-pub async fn play_on(
-    lab: &Lab,
-    plan: &FaultPlan,
-    database: Product,
-    conditions: Conditions,
-    out: &Path,
-) -> Result<(), LabError> {
-    let runner = CellRunner::new(lab, database, conditions, injection(plan));
-    run_jobs(&runner, jobs(&plan.cells(), out)).await
-}
-
 fn injection(plan: &FaultPlan) -> Injection {
     if plan.spare {
         Injection::DryRun

@@ -39,6 +39,3 @@ pub(super) const ALL_LOCKS: Strategies = Matching(|spec| spec.family == Family::
 pub(super) const RENEWED_LOCKS: Strategies = Matching(|spec| spec.renewal == Renewal::Watchdog);
 pub(super) const ALL_GATES: Strategies = Matching(|spec| spec.family == Family::Gate);
 pub(super) const IN_DATABASE: Strategies = Matching(|spec| spec.family == Family::Database);
-
-/// The names of the strategies that reserve stock in Redis before writing to the database.
-pub const GATES: &[&str] = &["redis-lua", "redis-watch"];
