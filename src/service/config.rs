@@ -15,7 +15,6 @@ use clap::{Args, ValueEnum};
 
 use crate::app::QueueOptions;
 use crate::auth::{Scope, Tokens};
-pub use crate::redis_health::AllRedis;
 use crate::sink::DEFAULT_STREAM_MAX;
 use crate::strategy::Flaw;
 pub use crate::strategy::Servers;

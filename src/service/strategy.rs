@@ -33,9 +33,7 @@ use async_trait::async_trait;
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Order};
-pub use crate::domain::strategy::{
-    Family, Feature, Fencing, Ordering, Profile, Renewal, Server, Spec, StrategyKind,
-};
+pub use crate::domain::strategy::{Family, Feature, Renewal, Server, StrategyKind};
 use crate::gate::Admit;
 use crate::store::Store;
 pub use flaw::Flaw;

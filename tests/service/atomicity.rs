@@ -123,7 +123,9 @@ impl Sale {
             Write::AddStock => apply(Change::Correct(&correction(CorrectionKind::Added))).await,
             Write::Reject => {
                 let purchase = self.purchase("bob", &["tea"]);
-                store.reject(&purchase, &Refusal::ActivityPaused).await
+                store
+                    .reject(id, &[(&purchase, &Refusal::ActivityPaused)])
+                    .await
             }
         }
     }

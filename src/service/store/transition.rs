@@ -56,13 +56,9 @@ impl Written {
 }
 
 impl Store {
-    /// Records that an accepted purchase was refused, so that polling and replays find the result.
-    pub async fn reject(&self, new: &NewOrder, reason: &Refusal) -> Result<(), Refusal> {
-        self.reject_all(new.id.activity, &[(new, reason)]).await
-    }
-
-    /// Records several refusals in one transaction, and skips purchases that already have an order.
-    pub(crate) async fn reject_all(
+    /// Records in one transaction that accepted purchases were refused, so that polling and replays
+    /// find the result. Skips purchases that already have an order.
+    pub async fn reject(
         &self,
         activity: Uuid,
         refused: &[(&NewOrder, &Refusal)],

@@ -253,7 +253,7 @@ impl OpenSale {
     /// Stores the rejections of accepted orders, as tombstones if `orders` refuses them. It has no
     /// effect on an order that is already stored.
     async fn reject(&self, refused: &[(&NewOrder, &Refusal)]) -> Result<(), Refusal> {
-        match self.store.reject_all(self.activity.id, refused).await {
+        match self.store.reject(self.activity.id, refused).await {
             Err(error) if refused.len() > 1 || remedy(&error) == Remedy::Wait => return Err(error),
             Ok(()) | Err(_) => {}
         }
