@@ -12,7 +12,7 @@ use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, Node};
 use flashlock_service::domain::activity::UserId;
 use flashlock_service::domain::order::OrderId;
-use flashlock_service::store::Store;
+use flashlock_service::store::{Connector, Store};
 use flashlock_trial::check::CHECKS;
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{Answer, Call, Event, EventKind};
@@ -108,7 +108,7 @@ fn round_trips(criterion: &mut Criterion) {
     let postgres = start(&POSTGRES);
     let redis = start(&REDIS);
     let store = runtime
-        .block_on(Store::open(&postgres[0].url(), 1))
+        .block_on(Store::open(Connector::new(&postgres[0].url()).unwrap(), 1))
         .expect("a database");
     let locks =
         Redis::new(redis[0].url().as_str(), "micro:", Duration::from_secs(1)).expect("a URL");

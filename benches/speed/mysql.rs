@@ -9,7 +9,7 @@ use std::time::Instant;
 use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::mysql::MYSQL;
 use flashlock_lab::{Lab, Node};
-use flashlock_service::store::Store;
+use flashlock_service::store::{Connector, Store};
 use futures::future::try_join_all;
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Connection, Executor, MySqlConnection};
@@ -67,7 +67,7 @@ async fn compare(server: &Node, workload: Workload, rounds: usize) -> Outcome<Ve
     let mut connections =
         try_join_all((0..workload.connections).map(|_| connect(url.as_str()))).await?;
 
-    let store = Store::open(url.as_str(), 4).await?;
+    let store = Store::open(Connector::new(url.as_str())?, 4).await?;
     let (settings, _) = store.activity(activity).await?;
 
     let mut service_ratios = Vec::new();

@@ -7,7 +7,7 @@ use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, Node};
 use flashlock_service::domain::activity::Activity;
-use flashlock_service::store::Store;
+use flashlock_service::store::{Connector, Store};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, Row};
 use tokio::process::Command;
@@ -85,7 +85,7 @@ impl Testbed {
 
     /// Creates an activity and opens the service's database directly, bypassing HTTP.
     pub async fn open_store(&self, terms: Value) -> Outcome<(Store, Activity)> {
-        let store = Store::open(&self.postgres[0].url(), 4).await?;
+        let store = Store::open(Connector::new(&self.postgres[0].url())?, 4).await?;
         let id = self.create(terms).await?.parse()?;
         let (activity, _) = store.activity(id).await?;
         Ok((store, activity))

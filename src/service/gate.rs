@@ -148,7 +148,7 @@ impl Gate {
     }
 
     /// Returns the counts and the reservations. Of a queue, it lists the oldest [`HOLDS_MAX`].
-    pub async fn picture(&self) -> Result<Snapshot, Refusal> {
+    pub async fn snapshot(&self) -> Result<Snapshot, Refusal> {
         let mut contents = snapshot::read_all(std::slice::from_ref(self))
             .await?
             .pop()

@@ -58,7 +58,7 @@ pub async fn run(
     let servers = Servers::new(&config, instruments).await?;
     let connector = servers.database.clone();
     let pool_size = config.database_connections_max;
-    let store = Store::open_with(&config.database_url, connector, pool_size).await?;
+    let store = Store::open(connector, pool_size).await?;
     servers.all_redis.check().await?;
     let retention = config
         .retention_days

@@ -63,7 +63,7 @@ pub(crate) use claim::ClaimOrder;
 pub(crate) use cluster::MultiWriter;
 pub use column::text;
 use column::{json, parse, time, time_or_null};
-pub(crate) use connector::Connector;
+pub use connector::Connector;
 pub use dialect::{Dialect, Statement};
 use dialect::{Repeatable, Template, to_json};
 pub(crate) use dialect::{bind_all, placeholders};
@@ -121,17 +121,8 @@ pub struct Store {
 
 impl Store {
     /// Connects and applies any pending migrations.
-    pub async fn open(url: &str, connections_max: u32) -> Result<Self, OpenError> {
-        Self::open_with(url, Connector::new(url)?, connections_max).await
-    }
-
-    /// Does what [`Self::open`] does, with a connector for the same `url`.
-    pub(crate) async fn open_with(
-        url: &str,
-        connector: Connector,
-        connections_max: u32,
-    ) -> Result<Self, OpenError> {
-        let mut migrator = Migrator::connect(url).await?;
+    pub async fn open(connector: Connector, connections_max: u32) -> Result<Self, OpenError> {
+        let mut migrator = Migrator::connect(connector.given_url()).await?;
         migrator.upgrade().await?;
         let dialect = migrator.dialect;
 

@@ -42,7 +42,7 @@ pub async fn read(url: &str, sales: &[Sale<'_>]) -> Result<(), LabError> {
 /// is recorded, because an absent gate must not pass for one that has sold out.
 pub async fn read_gate(url: &str, sale: &Sale<'_>, key_suffix: &str) -> Result<(), LabError> {
     let gate = Gate::new(sale.activity, key_suffix, connect(url)?);
-    let snapshot = gate.picture().await.map_err(io::Error::other)?;
+    let snapshot = gate.snapshot().await.map_err(io::Error::other)?;
     let Some(left) = snapshot
         .counts()
         .into_values()

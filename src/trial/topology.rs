@@ -169,7 +169,7 @@ pub fn sqlite_url(directory: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use flashlock_service::store::Store;
+    use flashlock_service::store::{Connector, Store};
     use flashlock_service::tls::check_database_url;
 
     use super::*;
@@ -189,7 +189,9 @@ mod tests {
 
             let url = sqlite_url(&directory).unwrap();
             check_database_url(&url).unwrap();
-            Store::open(&url, 1).await.expect(name);
+            Store::open(Connector::new(&url).expect(name), 1)
+                .await
+                .expect(name);
             assert!(directory.join("sale.db").metadata().expect(name).len() > 0);
         }
     }

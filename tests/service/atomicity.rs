@@ -13,7 +13,7 @@ use flashlock_service::domain::order::{
     Change, CloseReason, Correction, CorrectionKind, Line, NewOrder, Order, OrderId, Payment,
     RefundedUnits,
 };
-use flashlock_service::store::Store;
+use flashlock_service::store::{Connector, Store};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
@@ -147,13 +147,15 @@ impl Sweep {
     async fn open(database: &str) -> Self {
         let shop = Shop::open(database, 0, "").await;
         let url = shop.database_url();
-        let observer = Store::open(&url, 1).await.unwrap();
+        let observer = Store::open(Connector::new(&url).unwrap(), 1).await.unwrap();
         let injector = Injector::start(database, &shop).await;
         let arguments = ["serve", "--allow-control", "--database-url", &url];
         let servers =
             Servers::new(&Arguments::parse_from(arguments).config, Default::default()).await;
         Self {
-            store: Store::open(injector.url(), 1).await.unwrap(),
+            store: Store::open(Connector::new(injector.url()).unwrap(), 1)
+                .await
+                .unwrap(),
             servers: Arc::new(servers.unwrap()),
             shop,
             injector,

@@ -9,7 +9,7 @@ use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_service::domain::activity::Activity;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{Change, CloseReason, Line, NewOrder, OrderId};
-use flashlock_service::store::Store;
+use flashlock_service::store::{Connector, Store};
 use flashlock_service::strategy::Strategy;
 use flashlock_service::strategy::db_conditional_update::ConditionalUpdate;
 use flashlock_service::strategy::db_for_update::ForUpdate;
@@ -36,7 +36,9 @@ struct Batches {
 
 impl Batches {
     async fn open(shop: &Shop, activity: &str) -> Self {
-        let store = Store::open(&shop.database_url(), 16).await.unwrap();
+        let store = Store::open(Connector::new(&shop.database_url()).unwrap(), 16)
+            .await
+            .unwrap();
         let (activity, _) = store.activity(activity.parse().unwrap()).await.unwrap();
         Self { store, activity }
     }
@@ -353,7 +355,9 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
 
     for (n, change) in changes.iter().enumerate() {
         let before = token().await;
-        let store = Store::open(&shop.database_url(), 1).await.unwrap();
+        let store = Store::open(Connector::new(&shop.database_url()).unwrap(), 1)
+            .await
+            .unwrap();
         let wal_writer = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'WalWriterMain'";
         eventually("the log writer is idle", async || {
             shop.number(wal_writer).await > 1

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::{Lab, Node};
 use flashlock_service::domain::order::{Line, NewOrder, OrderId};
-use flashlock_service::store::Store;
+use flashlock_service::store::{Connector, Store};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -69,7 +69,7 @@ impl Database {
     async fn after(history: Option<&str>, route: Route) -> Self {
         let shop = Shop::open("postgres", 0, "--without-jobs").await;
         let mut url = shop.database_url();
-        Store::open(&url, 1).await.unwrap();
+        Store::open(Connector::new(&url).unwrap(), 1).await.unwrap();
         for table in ["orders", "deduction"] {
             shop.execute(&format!(
                 "ALTER TABLE {table} SET (autovacuum_enabled = false)"
@@ -162,7 +162,9 @@ async fn a_lookup_reads_neither_the_whole_sale_nor_a_buyers_earlier_sales() {
     for (history, route) in cases() {
         let database = Database::after(history.as_deref(), route).await;
         let shop = &database.shop;
-        let store = Store::open(&database.url, 1).await.unwrap();
+        let store = Store::open(Connector::new(&database.url).unwrap(), 1)
+            .await
+            .unwrap();
         for _ in 0..LOOKUPS {
             assert!(store.orders_of(SALE, &purchases).await.unwrap().is_empty());
         }

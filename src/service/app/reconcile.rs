@@ -49,7 +49,7 @@ impl App {
         let mut holds = Some(Vec::new());
         let mut gate_error = None;
         if let Some(gate) = sale.gate() {
-            match gate.picture().await {
+            match gate.snapshot().await {
                 Ok(snapshot) => {
                     counts = Some(snapshot.counts());
                     holds = Some(snapshot.holds);

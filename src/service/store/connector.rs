@@ -53,7 +53,8 @@ const SQLITE_BUSY: &[&str] = &["5", "261"];
 
 /// A source of connections. Clones share what they know about the server.
 #[derive(Clone)]
-pub(crate) struct Connector {
+pub struct Connector {
+    given_url: Arc<str>,
     /// The URL at startup. Only its credentials can change.
     url: Arc<DatabaseUrl>,
     url_file: Option<Arc<UrlFile>>,
@@ -71,15 +72,22 @@ struct ServerState {
 }
 
 impl Connector {
-    pub(crate) fn new(url: &str) -> Result<Self, Error> {
+    /// Parses `url`, without connecting.
+    pub fn new(url: &str) -> Result<Self, Error> {
         sqlx::any::install_default_drivers();
         Ok(Self {
+            given_url: url.into(),
             url: Arc::new(DatabaseUrl::parse(url).map_err(Error::InvalidArgument)?),
             dialect: Dialect::of_url(url),
             url_file: None,
             accepts_data_loss: false,
             server: Arc::default(),
         })
+    }
+
+    /// Returns the URL at startup, as it was written.
+    pub(super) fn given_url(&self) -> &str {
+        &self.given_url
     }
 
     /// If `accepts` is true, sessions keep a server's setting that makes their commits less durable.

@@ -254,7 +254,7 @@ impl<'a> Transaction<'a> {
 mod tests {
     use flashlock_lab::Lab;
     use flashlock_lab::server::postgres::POSTGRES;
-    use flashlock_service::store::Store;
+    use flashlock_service::store::{Connector, Store};
     use sqlx::AssertSqlSafe;
 
     use super::*;
@@ -275,7 +275,7 @@ mod tests {
     async fn a_sale_that_the_statistics_do_not_know_still_uses_the_unique_key() {
         let nodes = Lab::of_process().shared(&POSTGRES).await.unwrap();
         let url = nodes[0].create_database("statistics").await.unwrap();
-        Store::open(&url, 2).await.unwrap();
+        Store::open(Connector::new(&url).unwrap(), 2).await.unwrap();
         let pool = Pool::start(&url).unwrap();
         let (mut connection, _permit) = pool.take().await.unwrap();
         let lookup = order_query(Dialect::Postgres)

@@ -275,7 +275,7 @@ async fn check_unpromised(
     // The pause may not have reached Redis.
     let gate = &backlog.queue.gate;
     gate.shut().await?;
-    if !gate.picture().await?.holds.is_empty() {
+    if !gate.snapshot().await?.holds.is_empty() {
         return Err(Refusal::invalid_field(
             "/remove",
             "remove: accepted orders wait to be booked; resume the activity until its backlog is \

@@ -14,7 +14,7 @@ use super::*;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::order::{Line, OrderId, OrderState};
 use crate::gate::{self, Admission, Queue, Reading, Redis, Server};
-use crate::store::{GateView, Store};
+use crate::store::{Connector, GateView, Store};
 use crate::strategy::Servers;
 
 const STOCK: i64 = 40;
@@ -69,9 +69,12 @@ async fn the_invariant_holds_in_seeded_interleavings() {
     tokio::time::timeout(Duration::from_secs(30), started)
         .await
         .unwrap();
-    let store = Store::open(&format!("sqlite:{path}/sale.db"), 2)
-        .await
-        .unwrap();
+    let store = Store::open(
+        Connector::new(&format!("sqlite:{path}/sale.db")).unwrap(),
+        2,
+    )
+    .await
+    .unwrap();
     let servers = Servers {
         replica_sets: Some(Arc::new(gate::ReplicaSets::new(&redis, None))),
         redis: Some(redis),
