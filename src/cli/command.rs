@@ -84,7 +84,7 @@ enum Command {
     #[command(after_help = help::FAULTS)]
     Faults {
         #[command(flatten)]
-        options: flashlock_trial::fault::FaultOptions,
+        plan: flashlock_trial::fault::FaultPlan,
         #[command(flatten)]
         servers: ServerOptions,
         /// A new directory for the journals and the report
@@ -293,17 +293,13 @@ async fn run(command: Command) -> Result<(), Box<dyn std::error::Error>> {
             report::present(&dir, &presentation)?.exit();
         }
         Command::Faults {
-            options,
+            plan,
             out,
             presentation,
             repeat: None,
             ..
         } => {
-            record_in(
-                &out,
-                flashlock_trial::fault::run_on(&options.plan, options.database, &out),
-            )
-            .await?;
+            record_in(&out, flashlock_trial::fault::run(&plan, &out)).await?;
             report::present(&out, &presentation)?.exit();
         }
         Command::Incident {

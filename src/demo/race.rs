@@ -97,7 +97,10 @@ async fn sell_stock(buyers: &Buyers<'_>) {
     // A gate can report sold out while it still holds units for purchases that then fail.
     if buyers.trial.kind().has_gate() && started.elapsed() < Duration::from_millis(DURATION_MAX_MS)
     {
-        buyers.shop.settle(buyers.sale.activity, usize::MAX).await;
+        buyers
+            .services
+            .settle(buyers.sale.activity, usize::MAX)
+            .await;
         buyers.buy_rest().await;
     }
 }

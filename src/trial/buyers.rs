@@ -47,7 +47,7 @@ const OVERLOAD_LATENCY: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Buyers<'a> {
     /// The services that receive the load.
-    pub shop: &'a Services,
+    pub services: &'a Services,
     /// The activity to buy from, and the journal to record in.
     pub sale: &'a Sale<'a>,
     /// The parameters of the workload.
@@ -64,7 +64,7 @@ pub struct Buyers<'a> {
 
 impl<'a> Buyers<'a> {
     /// Creates a load generator without sending any requests.
-    pub fn new(shop: &'a Services, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
+    pub fn new(services: &'a Services, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
         let schedule = match trial.rate {
             Some(_) => Schedule::open(
                 trial,
@@ -76,7 +76,7 @@ impl<'a> Buyers<'a> {
             },
         };
         Self {
-            shop,
+            services,
             sale,
             trial,
             driver: Driver::new(schedule),
@@ -118,7 +118,9 @@ impl<'a> Buyers<'a> {
             Phase::Selling | Phase::Refusing => Counters::All,
             Phase::Returning | Phase::Over => Counters::CpuOnly,
         };
-        self.shop.count(self.sale.journal, servers, counters).await;
+        self.services
+            .count(self.sale.journal, servers, counters)
+            .await;
         self.sale.journal.add("buyers", EventKind::Phase(phase));
     }
 
@@ -135,7 +137,7 @@ impl<'a> Buyers<'a> {
         };
         let page_views = async {
             while !is_done.load(Ordering::Relaxed) {
-                self.shop.look(self.sale).await;
+                self.services.look(self.sale).await;
                 tokio::time::sleep(PAGE_VIEW_INTERVAL).await;
             }
         };
@@ -212,12 +214,12 @@ impl<'a> Buyers<'a> {
                 .await;
         };
         let is_measuring_latency = self.trial.rate.is_some() && self.trial.lasts_ms.is_some();
-        let polls_late = is_measuring_latency && self.shop.can_poll_late();
+        let polls_late = is_measuring_latency && self.services.can_poll_late();
         poll_accepted(polls_late, purchases, |order| self.poll_order(order)).await;
     }
 
     async fn poll_order(&self, accepted: Accepted) {
-        if self.shop.is_booked(self.sale, &accepted).await {
+        if self.services.is_booked(self.sale, &accepted).await {
             self.add_booked(accepted.user, accepted.order).await;
         }
     }
@@ -252,7 +254,7 @@ impl<'a> Buyers<'a> {
         let via = number + usize::from(key);
 
         match self
-            .shop
+            .services
             .buy_sku(self.sale, via, &user, key, due, sku)
             .await
         {
@@ -277,7 +279,7 @@ impl<'a> Buyers<'a> {
             tokio::time::sleep(CHECKOUT_TIME).await;
         }
         if checks_out || self.trial.is_whole_flow {
-            self.shop
+            self.services
                 .change(self.sale, number as usize, Change::PAYMENT, &user, &order)
                 .await;
         }
@@ -307,7 +309,7 @@ impl<'a> Buyers<'a> {
             1 => Change::PAYMENT,
             _ => return,
         };
-        self.shop
+        self.services
             .change(self.sale, n, kind, &booked.user, &booked.order)
             .await;
     }

@@ -27,10 +27,9 @@ use serde::{Deserialize, Serialize};
 
 pub use self::place::CLOSE;
 pub use self::place::WRITE;
-pub use self::plan::FaultOptions;
 pub use self::plan::FaultPlan;
 pub use self::repeat::repeat;
-pub use self::runner::{run, run_cells, run_on};
+pub use self::runner::{run, run_cells};
 use self::strategies::Strategies::{self, Except, Matching, Only, With};
 pub use self::testbed::{FaultTestbed, Setup, Way};
 pub use self::testbed::{Injection, topology};

@@ -4,23 +4,13 @@ use std::collections::HashSet;
 
 use flashlock_lab::server::Product;
 use flashlock_service::domain::strategy::StrategyKind;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::catalogue::{self, process};
 use super::{Cell, Profile, matrix};
 
-/// The options of `flashlock faults`. [`FaultPlan`] is released and cannot gain fields.
-#[derive(Debug, clap::Args)]
-pub struct FaultOptions {
-    #[command(flatten)]
-    pub plan: FaultPlan,
-    /// Database that stores the orders. MariaDB stands in for MySQL if that is not installed
-    #[arg(long, default_value_t, value_parser = Product::parser(|it| it.server().is_some()))]
-    pub database: Product,
-}
-
-/// A selection of fault scenarios.
-#[derive(Debug, clap::Args, Serialize, Deserialize)]
+/// The options of `flashlock faults`, and the content of its `plan.json`.
+#[derive(Debug, Clone, clap::Args, Serialize, Deserialize)]
 pub struct FaultPlan {
     /// Scenarios to run, as FAULT, FAULT.STRATEGY, FAULT.STRATEGY.GUARD or
     /// FAULT.STRATEGY.GUARD.POINT (default: those of --profile)
@@ -35,6 +25,23 @@ pub struct FaultPlan {
     /// Run one scenario per fault without injecting it, to check that none is reported as confirmed
     #[arg(long, hide = true, alias = "dry-run")]
     pub spare: bool,
+    /// Database that stores the orders. MariaDB stands in for MySQL if that is not installed
+    #[arg(long, default_value_t, value_parser = Product::parser(|it| it.server().is_some()))]
+    #[serde(
+        default,
+        skip_serializing_if = "is_postgres",
+        serialize_with = "family"
+    )]
+    pub database: Product,
+}
+
+fn is_postgres(database: &Product) -> bool {
+    *database == Product::Postgres
+}
+
+/// A stored plan names only the family. The run's `environment.json` names the product.
+fn family<S: Serializer>(database: &Product, out: S) -> Result<S::Ok, S::Error> {
+    database.family().serialize(out)
 }
 
 impl FaultPlan {
@@ -45,6 +52,7 @@ impl FaultPlan {
             strategies: Vec::new(),
             profile: Profile::Full,
             spare: false,
+            database: Product::Postgres,
         }
     }
 
@@ -128,6 +136,31 @@ mod tests {
         assert_eq!(unique.len(), names.len(), "{names:#?}");
         parse_cell_name("holder_pause.redis-set-nx").unwrap();
         parse_cell_name("holder_pause.redis").unwrap_err();
+    }
+
+    #[test]
+    fn a_stored_plan_names_the_family_of_any_database_but_postgres() {
+        let selection = r#""only":["db_slow"],"strategies":[],"profile":"full","spare":false"#;
+        for (database, field, read) in [
+            (Product::Postgres, "", Product::Postgres),
+            (
+                Product::Mariadb,
+                r#","database":"mariadb""#,
+                Product::Mariadb,
+            ),
+            (Product::Mysql, r#","database":"mariadb""#, Product::Mariadb),
+        ] {
+            let plan = FaultPlan {
+                database,
+                ..FaultPlan::named(vec!["db_slow".to_string()])
+            };
+            let stored = serde_json::to_string(&plan).unwrap();
+            assert_eq!(stored, format!("{{{selection}{field}}}"));
+            assert_eq!(
+                serde_json::from_str::<FaultPlan>(&stored).unwrap().database,
+                read
+            );
+        }
     }
 
     #[test]

@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 
 use flashlock_document::progress::Progress;
 use flashlock_document::text::text;
+use flashlock_lab::server::Product;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_lab::server::{Database, Product};
 use flashlock_lab::{Lab, LabError};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use serde::Serialize;
 
 use super::catalogue::outage;
 use super::scenario::{CellRunner, setup};
@@ -21,16 +20,6 @@ use crate::run_directory::{begin, describe_with, planned_scenarios};
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;
-
-/// The content of `plan.json`.
-#[derive(Serialize)]
-struct StoredPlan<'a> {
-    #[serde(flatten)]
-    plan: &'a FaultPlan,
-    /// `None` stands for PostgreSQL, so that plans stay comparable with those of earlier releases.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    database: Option<Database>,
-}
 
 pub(super) struct Job {
     pub cell: Cell,
@@ -43,16 +32,10 @@ impl Job {
     }
 }
 
-/// Runs the plan on PostgreSQL in a new lab, and writes the results to `out`, which must be empty or
-/// absent.
+/// Runs the plan in a new lab, and writes the results to `out`, which must be empty or absent.
 ///
 /// A plan that names no scenario or strategy skips the lock servers that are not installed.
 pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    run_on(plan, Product::Postgres, out).await
-}
-
-/// Like [`run`], on any database server.
-pub async fn run_on(plan: &FaultPlan, database: Product, out: &Path) -> Result<(), LabError> {
     if plan.cells().is_empty() {
         return Err(LabError::other(
             "no scenario matches the selected names and strategies",
@@ -60,37 +43,31 @@ pub async fn run_on(plan: &FaultPlan, database: Product, out: &Path) -> Result<(
     }
 
     let mut selection = Selection::new()?;
-    let database = selection.database(database);
+    let database = selection.database(plan.database);
     let server = database.server();
     let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
     selection.require(&[server])?;
     for strategy in &plan.strategies {
         selection.require(servers_of(*strategy))?;
     }
-    let plan = &FaultPlan {
-        only: plan.only.clone(),
-        strategies: if plan.only.is_empty() && plan.strategies.is_empty() {
-            selection.strategies()
-        } else {
-            plan.strategies.clone()
-        },
-        ..*plan
+    let mut plan = FaultPlan {
+        database,
+        ..plan.clone()
     };
+    if plan.only.is_empty() && plan.strategies.is_empty() {
+        plan.strategies = selection.strategies();
+    }
     let mut cells = plan.cells();
     if selection.has_skipped(&REDIS) {
         cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
     }
 
-    let stored = StoredPlan {
-        plan,
-        database: Some(database.family()).filter(|family| *family != Database::Postgres),
-    };
-    begin(out, &stored)?;
+    begin(out, &plan)?;
     let lab = Lab::new()?;
     let mut environment = selection.environment();
     environment.extend([planned_scenarios(cells.len())]);
     describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
-    let runner = CellRunner::new(&lab, database, Conditions::default(), injection(plan));
+    let runner = CellRunner::new(&lab, database, Conditions::default(), injection(&plan));
     run_jobs(&runner, jobs(&cells, out)).await
 }
 
