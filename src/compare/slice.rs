@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flashlock_lab::{LabError, Node};
-use flashlock_trial::buyers::arrivals;
+use flashlock_trial::driver::arrivals;
 use flashlock_trial::journal::{EventKind, Phase, REST, now};
 use flashlock_trial::plan::{Trial, UNLIMITED_STOCK};
 use flashlock_trial::record::Record;
