@@ -206,6 +206,7 @@ pub fn validator(schema: Value) -> impl Fn(&Value) -> Result<(), String> {
 async fn documented_operations_are_routed_and_keep_their_ids() {
     let shop = Shop::open("sqlite", 1, "").await;
     let document = shop.get(0, "/openapi.json").await.body;
+    assert_eq!(document["info"]["title"], "flashlock");
     let described = document["paths"].as_object().expect("paths");
     let mut operations = BTreeSet::new();
     for (path, methods) in described {

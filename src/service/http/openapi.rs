@@ -50,6 +50,7 @@ const BODY_PROBLEMS: &[ProblemType] = &[
 #[derive(OpenApi)]
 #[openapi(
     info(
+        title = "flashlock",
         description = "A flash-sale service with a choice of concurrency control for each sale.",
         contact(name = "The operators of this service"),
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
