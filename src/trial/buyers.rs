@@ -10,7 +10,6 @@ use flashlock_service::domain::activity::Guard;
 use futures::future::join;
 use futures::{StreamExt, stream};
 
-pub use crate::driver::arrivals;
 use crate::driver::{Accepted, AcceptedOrders, Buyer, Driver, Schedule, poll_accepted};
 use crate::journal::{Answer, Change, EventKind, Phase, now};
 use crate::open_files;
