@@ -12,7 +12,7 @@ use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::server::Product;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Feature, StrategyKind};
-use flashlock_trial::plan::{Arrivals, Conditions, Parameter, Target, Variant};
+use flashlock_trial::plan::{Arrivals, Design, Parameter, RunConditions, Target};
 use serde::{Deserialize, Serialize, Serializer};
 use strum::IntoEnumIterator;
 
@@ -37,7 +37,7 @@ pub struct Plan {
     pub batch_max: Vec<u16>,
     /// The designs of ordinary transactions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub ordinary: Vec<Variant>,
+    pub ordinary: Vec<Design>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub locks: Vec<NamedLock>,
     /// The time that the adapter of a lock may take to reply, in addition to a requested wait.
@@ -53,7 +53,7 @@ pub struct Plan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,
     #[serde(flatten)]
-    pub conditions: Conditions,
+    pub conditions: RunConditions,
     pub vary: Option<Vary>,
     #[serde(skip_serializing_if = "is_zero")]
     pub extra_statements: u8,
@@ -222,7 +222,7 @@ impl Plan {
 
     /// A run that names no condition shows what a second availability zone would change.
     pub fn adds_cross_zone_rows(&self) -> bool {
-        self.conditions == Conditions::default()
+        self.conditions == RunConditions::default()
             && self.vary.is_none()
             && self.database != Product::Sqlite
             && self.is_in_lab()

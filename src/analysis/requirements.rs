@@ -12,7 +12,7 @@ use flashlock_document::text::Language;
 use flashlock_lab::server::Product;
 use flashlock_platform::files::file_error;
 use flashlock_service::domain::strategy::{Server, StrategyKind};
-use flashlock_trial::plan::{Conditions, Transactions};
+use flashlock_trial::plan::{RunConditions, Transactions};
 use flashlock_trial::queueing::{ARRIVALS_S, Demand, PROMPT_S};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use strum::IntoEnumIterator;
@@ -237,8 +237,8 @@ impl Requirements {
     }
 
     /// Returns the conditions that the requirements name.
-    pub fn conditions(&self) -> Conditions {
-        Conditions {
+    pub fn conditions(&self) -> RunConditions {
+        RunConditions {
             rtt_ms: self.rtt_ms,
             hold_ms: self.hold_ms,
             processes: self.processes,

@@ -51,11 +51,11 @@ use flashlock_trial::check::Verdict;
 use flashlock_trial::fault::FaultPlan;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use flashlock_trial::plan::{Subject, Variant};
+use flashlock_trial::plan::{Design, Subject, Workload};
 use flashlock_trial::run_directory::{FAILED_SECTION, LibraryFacts};
 
 pub(crate) use self::condition::Condition;
-pub(crate) use self::design::Design;
+pub(crate) use self::design::Alternative;
 pub(crate) use self::fault::{Expectation, FaultVerdict};
 pub(crate) use self::group::Group;
 pub(crate) use self::metrics::ACCEPTANCE;
@@ -127,7 +127,7 @@ pub fn load_in_progress(dir: &Path) -> io::Result<Run> {
 pub(crate) fn load_without_slices(dir: &Path) -> io::Result<Run> {
     from_rows(
         dir,
-        Row::read_all(dir, |journal| !journal.trial.workload().is_slice())?,
+        Row::read_all(dir, |journal| !journal.trial.workload.is_slice())?,
     )
 }
 
@@ -160,7 +160,7 @@ fn assemble(
     let version = run.database_fact("version");
     let in_mysql_family = version.map(Product::of_mysql_family);
     for row in &mut run.rows {
-        if row.trial.database == Database::Mariadb {
+        if row.trial.conditions.database == Database::Mariadb {
             row.product = in_mysql_family.unwrap_or(row.product);
         }
         row.group = Group::of(row, &run.plan);
@@ -184,12 +184,14 @@ impl Run {
 
     /// Returns the ordinary transactions that ran beside the results, starting with the simplest.
     pub fn ordinary(&self) -> impl Iterator<Item = &Row> {
-        Variant::ordinary().filter_map(|design| {
+        Design::all().filter_map(|design| {
             let mut rows = self
                 .loads()
                 .iter()
-                .filter(|row| !row.trial.workload().is_load_test());
-            rows.find(|row| row.trial.variant == Some(design) && row.trial.varied.is_none())
+                .filter(|row| !row.trial.workload.is_load_test());
+            rows.find(|row| {
+                row.trial.design() == Some(design) && row.trial.conditions.varied.is_none()
+            })
         })
     }
 
@@ -198,8 +200,9 @@ impl Run {
         // The spike has no throughput, and must do its work while the buyers arrive.
         let orders_per_s = match row
             .trial
+            .load
             .lasts_ms
-            .filter(|_| row.trial.workload().checks_model())
+            .filter(|_| row.trial.workload.checks_model())
         {
             Some(ms) => row
                 .figure("units_sold")
@@ -235,11 +238,9 @@ impl Run {
         Some((original, repeat.throughput_ratio(original)?))
     }
 
-    /// Returns the results of `row`'s configuration at `load_percent` of its capacity.
-    pub(crate) fn under_load(&self, row: &Row, load_percent: u8) -> Option<&Row> {
-        self.loads()
-            .iter()
-            .find(|load| load.trial.load_percent == Some(load_percent) && load.has_setting_of(row))
+    /// Returns the results of `row`'s configuration at `percent` of its capacity.
+    pub(crate) fn under_load(&self, row: &Row, percent: u8) -> Option<&Row> {
+        self.with_workload(row, Workload::Latency { percent })
     }
 
     /// Returns the stepped load ramp that measured the capacity of `row`'s configuration.
@@ -268,11 +269,9 @@ impl Run {
 
     /// Returns the fault scenarios with `row`'s strategy, variant and guard.
     pub fn faults_of<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
-        self.faults().iter().filter(|fault| {
-            fault.trial.strategy == row.trial.strategy
-                && fault.trial.variant == row.trial.variant
-                && fault.trial.guard == row.trial.guard
-        })
+        self.faults()
+            .iter()
+            .filter(|fault| fault.trial.subject.has_mechanism_of(&row.trial.subject))
     }
 
     /// Returns the durability classes of `row`'s lock server, if it has one, and of its database.
@@ -286,11 +285,11 @@ impl Run {
                     .as_str(),
             )
         };
-        let lock = match row.trial.subject() {
+        let lock = match &row.trial.subject {
             Subject::Library { label, .. } => class_of(&LibraryFacts::section_name(label)),
             _ => row.servers().first().and_then(|server| class_of(server)),
         };
-        let database = match row.trial.database {
+        let database = match row.trial.conditions.database {
             // The service opens SQLite with `synchronous = FULL`.
             Database::Sqlite => "fsync",
             database => class_of(&database.to_string()).unwrap_or("unknown"),
@@ -302,7 +301,7 @@ impl Run {
     /// and otherwise that of the database. Throughput is comparable only within a class.
     pub fn class(&self, row: &Row) -> &str {
         let (lock, database) = self.durability(row);
-        lock.filter(|_| row.trial.booking == Booking::Async)
+        lock.filter(|_| row.trial.booking() == Booking::Async)
             .unwrap_or(database)
     }
 
@@ -391,7 +390,7 @@ impl Run {
     pub(crate) fn confirmed_faults<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a Row> {
         // Async booking has steps of its own, which a scenario without it never reaches.
         let covers =
-            |fault: &Row| [Booking::Sync, fault.trial.booking].contains(&row.trial.booking);
+            |fault: &Row| [Booking::Sync, fault.trial.booking()].contains(&row.trial.booking());
         self.faults_of(row)
             .filter(move |fault| fault.is_fault_confirmed() && covers(fault))
     }

@@ -16,7 +16,7 @@ use flashlock_lab::server::Product;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use flashlock_trial::plan::{
-    Arrivals, CROSS_ZONE_RTT_MS, Conditions, Parameter, TargetOptions, Variant,
+    Arrivals, CROSS_ZONE_RTT_MS, Design, Parameter, RunConditions, TargetOptions,
 };
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 
@@ -28,7 +28,7 @@ use flashlock_analysis::requirements::EXTRA_STATEMENTS_MAX;
 /// The most blocks of a quick run, which only its fast configurations get.
 const SELECTED_BLOCKS_MAX: u16 = 10;
 /// The designs without a lock that accompany the libraries, unless `--ordinary` names others.
-const RIVALS: [Variant; 2] = [Variant::UpdateLast, Variant::Batch];
+const RIVALS: [Design; 2] = [Design::UPDATE_LAST, Design::BATCH];
 
 /// The arguments that say what to compare, and how.
 #[derive(Parser)]
@@ -109,7 +109,7 @@ pub struct Arguments {
     #[arg(long, default_value_t = rand::random_range(0..1_000_000), hide_default_value = true)]
     seed: u64,
     #[command(flatten)]
-    conditions: Conditions,
+    conditions: RunConditions,
     /// Designs to measure as ordinary transactions, which send one statement per round trip. A
     /// deduction can follow a front, as in flag-buckets (default: 13 designs, or 4 in a quick replicated run, unless --strategies, --rate or --lock is given)
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = design_names())]
@@ -169,7 +169,7 @@ impl Arguments {
     fn with_defaults(self) -> Result<Plan, clap::Error> {
         let invalid = |reason| clap::Error::raw(ErrorKind::ValueValidation, reason);
         let has_named_guards = self.guards.iter().any(|guard| guard.is_named);
-        let is_named = |design: &Variant| self.ordinary.contains(&design.to_string());
+        let is_named = |design: &Design| self.ordinary.contains(&design.to_string());
         let mut plan = Plan {
             named: Named {
                 database: self.database.is_named,
@@ -183,7 +183,7 @@ impl Arguments {
             guards: self.guards.iter().map(|guard| guard.value).collect(),
             booking: self.booking,
             batch_max: self.batch_max,
-            ordinary: Variant::ordinary().filter(is_named).collect(),
+            ordinary: Design::all().filter(is_named).collect(),
             locks: locks::parse(&self.lock).map_err(invalid)?,
             reply_timeout: Duration::from_secs(self.reply_timeout_s),
             database: self.database.value,
@@ -252,7 +252,7 @@ fn plan_file_of(options: &[String]) -> Option<PlanFile> {
 }
 
 /// Returns the ordinary transactions of a run without `--ordinary`.
-fn default_ordinary(plan: &Plan) -> Vec<Variant> {
+fn default_ordinary(plan: &Plan) -> Vec<Design> {
     if !plan.locks.is_empty() {
         return RIVALS.to_vec();
     }
@@ -260,8 +260,8 @@ fn default_ordinary(plan: &Plan) -> Vec<Variant> {
         return Vec::new();
     }
     let has_time_for =
-        |design: &Variant| !plan.favours_outages() || (design.is_recipe() && !design.needs_redis());
-    Variant::default_ordinary().filter(has_time_for).collect()
+        |design: &Design| !plan.favours_outages() || (design.is_recipe() && !design.needs_redis());
+    Design::defaults().filter(has_time_for).collect()
 }
 
 /// Makes the run about its locks, as far as the other options leave that open.
@@ -296,11 +296,11 @@ fn can_run_ordinary(plan: &Plan) -> bool {
 
 fn guard_parser() -> impl TypedValueParser<Value = Guard> {
     let names = PossibleValuesParser::new(["none", "lease", "fence"]);
-    names.try_map(|name| serde_json::from_value::<Guard>(name.into()))
+    names.try_map(|name| name.parse::<Guard>())
 }
 
 fn design_names() -> PossibleValuesParser {
-    let designs = Variant::ordinary().map(|design| design.to_string());
+    let designs = Design::all().map(|design| design.to_string());
     PossibleValuesParser::new(designs.chain([NO_DESIGNS.to_string()]))
 }
 
@@ -356,7 +356,7 @@ pub(crate) mod tests {
 
     #[test]
     fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
-        let names: Vec<_> = Variant::ordinary().map(|it| it.to_string()).collect();
+        let names: Vec<_> = Design::all().map(|it| it.to_string()).collect();
         for (arguments, count) in [
             ("", 13),
             ("--database mysql --vary skus=1,4", 13),

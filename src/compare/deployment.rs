@@ -225,7 +225,7 @@ impl Deployment {
         self.measure_round_trip(&record).await?;
 
         let nodes = self.nodes_of(&record.trial);
-        if record.trial.workload().is_sale() {
+        if record.trial.workload.is_sale() {
             // An ordinary shop has no such settings, so its first buyers must not wait for them.
             if record.trial.transactions() == Transactions::Ordinary {
                 load_activity(&services, record.activity).await;

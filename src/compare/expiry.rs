@@ -2,7 +2,7 @@
 
 use flashlock_lab::LabError;
 use flashlock_trial::buyers::Buyers;
-use flashlock_trial::plan::Trial;
+use flashlock_trial::plan::{Conditions, Load, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::testbed::Testbed;
 
@@ -13,13 +13,21 @@ const PAY_WINDOW_S: u32 = 5;
 /// Sells a small stock, waits for the unpaid orders to expire, and sells the returned units.
 pub(super) async fn run(testbed: &Testbed, base: Trial) -> Result<Record, LabError> {
     let trial = Trial {
-        stock: STOCK,
-        crowd: 2,
-        rate: None,
-        // With more SKUs or slower writes, the first orders would expire before the stock is sold.
-        skus: 1,
-        hold_ms: 0.0,
-        pay_window_s: Some(PAY_WINDOW_S),
+        workload: Workload::Expiry {
+            pay_window_s: PAY_WINDOW_S,
+        },
+        load: Load {
+            stock: STOCK,
+            crowd: 2,
+            rate: None,
+            // With more SKUs or slower writes, the first orders would expire before the stock is sold.
+            skus: 1,
+            ..base.load
+        },
+        conditions: Conditions {
+            hold_ms: 0.0,
+            ..base.conditions
+        },
         ..base
     };
     let record = Record::new(trial);

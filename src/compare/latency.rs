@@ -2,7 +2,7 @@
 
 use flashlock_lab::LabError;
 use flashlock_trial::metrics::{self, TYPICAL_LOAD_PERCENT};
-use flashlock_trial::plan::{Arrivals, Trial, UNLIMITED_STOCK};
+use flashlock_trial::plan::{Arrivals, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::suspension::repeat_if_suspended;
 
@@ -29,10 +29,14 @@ pub(super) async fn ramp(
     loop {
         let fraction = starts.next().expect("the loop ends with the last start");
         let ramp = Trial {
-            arrivals: Arrivals::Stairs,
-            stock: UNLIMITED_STOCK,
-            lasts_ms: Some(RAMP_MAX_MS),
-            rate: Some(contender.rate * fraction),
+            workload: Workload::Ramp,
+            load: Load {
+                arrivals: Arrivals::Stairs,
+                stock: UNLIMITED_STOCK,
+                lasts_ms: Some(RAMP_MAX_MS),
+                rate: Some(contender.rate * fraction),
+                ..contender.trial.load
+            },
             ..contender.trial.clone()
         };
         let record = repeat_if_suspended(|| deployment.sell(ramp.clone())).await?;
@@ -55,10 +59,15 @@ pub(super) async fn steady(
     let rate = capacity * f64::from(TYPICAL_LOAD_PERCENT) / 100.0;
     let duration_s = (ORDERS / rate).clamp(*DURATION_S.start(), *DURATION_S.end());
     let trial = Trial {
-        load_percent: Some(TYPICAL_LOAD_PERCENT),
-        lasts_ms: Some((duration_s * 1e3) as u64),
-        rate: Some(rate),
-        stock: UNLIMITED_STOCK,
+        workload: Workload::Latency {
+            percent: TYPICAL_LOAD_PERCENT,
+        },
+        load: Load {
+            lasts_ms: Some((duration_s * 1e3) as u64),
+            rate: Some(rate),
+            stock: UNLIMITED_STOCK,
+            ..contender.trial.load
+        },
         ..contender.trial.clone()
     };
     repeat_if_suspended(|| deployment.sell(trial.clone())).await

@@ -7,7 +7,7 @@ use flashlock_analysis::run::Row;
 use flashlock_document::progress::Progress;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::LabError;
-use flashlock_trial::plan::{Trial, UNLIMITED_STOCK};
+use flashlock_trial::plan::{Load, Trial, UNLIMITED_STOCK};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -38,14 +38,17 @@ impl Leg {
         let contender = |row: &Row| {
             Some(Contender {
                 trial: Trial {
-                    stock: UNLIMITED_STOCK,
+                    load: Load {
+                        stock: UNLIMITED_STOCK,
+                        ..row.trial.load
+                    },
                     ..row.trial.clone()
                 },
                 // An open loop has no throughput, so its arrival rate is all that is known.
                 rate: row
                     .intake()
                     .map(|it| it.value)
-                    .or(row.trial.rate)
+                    .or(row.trial.load.rate)
                     .filter(|rate| *rate > 0.0)?,
             })
         };

@@ -204,7 +204,7 @@ async fn run_last_stage(comparison: &Comparison<'_>) -> Result<(), LabError> {
 
 async fn run_pauses(comparison: &Comparison<'_>) -> Result<(), LabError> {
     let mut trials = comparison.schedule.defaults.clone();
-    trials.retain(|trial| trial.kind().spec().family == Family::Database);
+    trials.retain(|trial| trial.strategy().spec().family == Family::Database);
     let progress = Progress::start(text!("progress-pauses"), trials.len());
     comparison.deployment.reset().await?;
 

@@ -48,7 +48,10 @@ impl Applications {
         let testbed = &site.deployment.testbed;
         testbed.finish(&[]).await?;
         // This is now only the delay between the database and its standby.
-        testbed.servers.distance.set_round_trip(rows[0].rtt_ms);
+        testbed
+            .servers
+            .distance
+            .set_round_trip(rows[0].conditions.rtt_ms);
 
         let progress = Progress::start(text!("progress-locks-starting"), rows.len());
         let mut servers = LockServers::default();

@@ -11,7 +11,7 @@ use flashlock_trial::buyers::Buyers;
 use flashlock_trial::fault::PAUSE_UNDER_LOAD;
 use flashlock_trial::journal::{Cell, Event, EventKind, Journal, now};
 use flashlock_trial::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
-use flashlock_trial::plan::Trial;
+use flashlock_trial::plan::{Load, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::SALE_MAX;
 use flashlock_trial::testbed::Testbed;
@@ -32,18 +32,26 @@ struct PauseUnderLoad<'a>(&'a Testbed);
 /// Runs the scenario with the configuration `base`, and writes its journal to `file`.
 pub(super) async fn run(testbed: &Testbed, base: Trial, file: PathBuf) -> Result<(), LabError> {
     let prediction = Cell {
-        name: format!("{PAUSE_UNDER_LOAD}.{}.{}.load", base.strategy, base.guard).into(),
+        name: format!(
+            "{PAUSE_UNDER_LOAD}.{}.{}.load",
+            base.strategy(),
+            base.guard()
+        )
+        .into(),
         breaks: Vec::new(),
         recovery_ms_max: SALE_MAX.as_millis() as u64,
         why: "The database serializes the stock writes, and no lease can expire.".into(),
     };
     // Without batching, the process is in a transaction for most of the sale.
     let trial = Trial {
-        stock: STOCK,
-        crowd: CLIENTS,
-        batch_max: 1,
-        rate: None,
-        fault: Some(format!("{PAUSE_UNDER_LOAD} under load")),
+        subject: base.subject.with_batch_max(1),
+        workload: Workload::Fault(format!("{PAUSE_UNDER_LOAD} under load")),
+        load: Load {
+            stock: STOCK,
+            crowd: CLIENTS,
+            rate: None,
+            ..base.load
+        },
         ..base
     };
     let scenario = Scenario {

@@ -27,14 +27,14 @@ async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabErr
     let Record { trial, journal, .. } = &record;
 
     load_activity(&services, record.activity).await;
-    let winners = trial.stock as usize;
+    let winners = trial.load.stock as usize;
     let before = statements::read(counted).await;
     let sold = buy(&services, &record, 0..winners).await;
     drain(deployment, &record, sold).await?;
     statements::record_since(before, journal, WINNER_STATEMENTS, counted).await;
 
     // The first losers prepare their statements, and set any flag.
-    let warm_up = winners + usize::from(trial.crowd);
+    let warm_up = winners + usize::from(trial.load.crowd);
     buy(&services, &record, winners..warm_up).await;
 
     sample_cpu(&record, &nodes);

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use flashlock_lab::LabError;
 use flashlock_trial::metrics::{self, SATURATION_GAIN_MIN};
-use flashlock_trial::plan::{Trial, Workload};
+use flashlock_trial::plan::{Load, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::{open_files, stats};
 
@@ -31,14 +31,17 @@ pub(super) async fn run(
 ) -> Result<Vec<Record>, LabError> {
     let mut records = Vec::new();
     let mut best = contender.rate;
-    let mut clients = contender.trial.crowd.saturating_mul(STEP_FACTOR);
+    let mut clients = contender.trial.load.crowd.saturating_mul(STEP_FACTOR);
 
     let clients_max = CLIENTS_MAX.min(open_files::requests_max());
     while usize::from(clients) <= clients_max && f64::from(clients) / best <= WAIT_MAX_S {
         let step = Trial {
-            crowd: clients,
-            lasts_ms: Some(SLICE_MS),
-            load_percent: Workload::SaturationStep.load_percent(),
+            workload: Workload::SaturationStep,
+            load: Load {
+                crowd: clients,
+                lasts_ms: Some(SLICE_MS),
+                ..contender.trial.load
+            },
             ..contender.trial.clone()
         };
         // One purchase per client opens the connections. Without batching, that hardly matters.
@@ -46,7 +49,10 @@ pub(super) async fn run(
             slice::run(
                 deployment,
                 Trial {
-                    lasts_ms: Some(0),
+                    load: Load {
+                        lasts_ms: Some(0),
+                        ..step.load
+                    },
                     ..step.clone()
                 },
             )

@@ -22,7 +22,7 @@ use flashlock_analysis::plan::{Plan, Profile};
 use flashlock_lab::server::Product;
 use flashlock_trial::fault::catalogue::outage;
 use flashlock_trial::fault::{Cell, FaultPlan};
-use flashlock_trial::plan::{CONTROL, CROSS_ZONE_RTT_MS, Conditions, Parameter, Trial};
+use flashlock_trial::plan::{CONTROL, CROSS_ZONE_RTT_MS, Parameter, RunConditions, Trial};
 use flashlock_trial::stats::{RANKED_BLOCKS_MIN, bonferroni};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -77,7 +77,7 @@ pub(crate) enum Saturated {
 pub(crate) struct Faults {
     pub cells: Vec<Cell>,
     /// These include a delay that the run adds by default.
-    pub conditions: Conditions,
+    pub conditions: RunConditions,
 }
 
 impl Schedule {
@@ -165,8 +165,8 @@ impl Planner {
     /// Returns the error rate of each test that compares one configuration with all others.
     fn significance_level(&self) -> f64 {
         let trials = self.strategy_trials(1).into_iter();
-        let candidates =
-            trials.filter(|it| it.varied.is_none() && !it.is_twin && it.strategy != CONTROL);
+        let candidates = trials
+            .filter(|it| it.conditions.varied.is_none() && !it.is_twin && it.strategy() != CONTROL);
         bonferroni((candidates.count() + self.plan.lock_row_count()).saturating_sub(1))
     }
 
@@ -194,7 +194,7 @@ impl Planner {
 
 /// Returns whether `trial` belongs to the leg with added latency.
 pub(crate) fn is_delayed(trial: &Trial) -> bool {
-    trial.rtt_ms > 0.0
+    trial.conditions.rtt_ms > 0.0
 }
 
 fn in_leg(mut trials: Vec<Trial>, has_latency: bool) -> Vec<Trial> {

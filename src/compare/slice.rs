@@ -7,7 +7,7 @@ use std::time::Duration;
 use flashlock_lab::{LabError, Node};
 use flashlock_trial::driver::arrivals;
 use flashlock_trial::journal::{EventKind, Phase, REST, now};
-use flashlock_trial::plan::{Trial, UNLIMITED_STOCK};
+use flashlock_trial::plan::{Conditions, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::{SALE_MAX, Services, count_own_cpu};
 use flashlock_trial::suspension::repeat_if_suspended;
@@ -44,7 +44,7 @@ async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabErr
     sample_cpu(&record, &nodes);
     count_own_cpu(journal);
     journal.add("buyers", EventKind::Phase(Phase::Selling));
-    sold += match record.trial.rate {
+    sold += match record.trial.load.rate {
         Some(rate) => buy_at(&services, &record, warm_up, rate).await,
         None => buy_for(&services, &record, warm_up).await,
     };
@@ -57,17 +57,17 @@ async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabErr
 
 /// Lets the buyers from number `first` on buy for the slice's duration, and returns their orders.
 pub(super) async fn buy_for(services: &Services, record: &Record, first: usize) -> usize {
-    let duration = Duration::from_millis(record.trial.lasts_ms.unwrap_or_default());
+    let duration = Duration::from_millis(record.trial.load.lasts_ms.unwrap_or_default());
     let started = Instant::now();
     // Every client buys at least once, however long it takes to start them all.
-    let first_wave = first + usize::from(record.trial.crowd);
+    let first_wave = first + usize::from(record.trial.load.crowd);
     let buyers = (first..).take_while(|buyer| *buyer < first_wave || started.elapsed() < duration);
     buy(services, record, buyers).await
 }
 
 /// Lets the buyers of a steady load arrive at `rate`, from number `first` on, and returns their orders.
 async fn buy_at(services: &Services, record: &Record, first: usize, rate: f64) -> usize {
-    arrivals(record.trial.arrivals, rate, record.trial.seed)
+    arrivals(record.trial.load.arrivals, rate, record.trial.seed)
         .take(STEADY_BUYERS)
         .enumerate()
         .map(|(number, due)| buy_one(services, record, first + number, due))
@@ -99,10 +99,17 @@ pub(super) async fn finish(
 /// Opens the connections that the configuration of `trial` needs, with a slice that is discarded.
 pub(super) async fn warm_up(deployment: &Deployment, trial: &Trial) -> Result<(), LabError> {
     let slice = Trial {
-        stock: UNLIMITED_STOCK,
-        lasts_ms: Some(WARM_UP_MS),
-        rate: None,
-        hold_ms: 0.0,
+        workload: Workload::Slice,
+        load: Load {
+            stock: UNLIMITED_STOCK,
+            lasts_ms: Some(WARM_UP_MS),
+            rate: None,
+            ..trial.load
+        },
+        conditions: Conditions {
+            hold_ms: 0.0,
+            ..trial.conditions
+        },
         ..trial.clone()
     };
     run(deployment, slice).await.map(drop)
@@ -116,7 +123,7 @@ pub(super) async fn buy(
 ) -> usize {
     stream::iter(buyers)
         .map(|buyer| buy_one(services, record, buyer, now()))
-        .buffer_unordered(record.trial.crowd.into())
+        .buffer_unordered(record.trial.load.crowd.into())
         .filter_map(ready)
         .count()
         .await
@@ -125,7 +132,7 @@ pub(super) async fn buy(
 /// Returns the id of the order, if the purchase was booked or accepted.
 async fn buy_one(services: &Services, record: &Record, buyer: usize, due: u64) -> Option<String> {
     let user = format!("u{buyer}");
-    let sku = buyer % usize::from(record.trial.skus.max(1));
+    let sku = buyer % usize::from(record.trial.load.skus.max(1));
     let (_, order) = services
         .buy_sku(&record.sale(), buyer, &user, 0, due, sku)
         .await;
@@ -139,7 +146,7 @@ pub(super) async fn drain(
     record: &Record,
     sold: usize,
 ) -> Result<EventKind, LabError> {
-    let total = i64::from(record.trial.stock);
+    let total = i64::from(record.trial.load.stock);
     let started = Instant::now();
     deployment.testbed.write_stock_back(record).await?;
     loop {

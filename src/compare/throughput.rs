@@ -7,7 +7,7 @@ use std::time::Duration;
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Deduction, Trial};
+use flashlock_trial::plan::{Deduction, Subject, Trial};
 use flashlock_trial::record::Record;
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 use tokio::time::Instant;
@@ -147,15 +147,18 @@ fn warm_ups(slices: &[Trial]) -> Vec<Trial> {
     trials.retain(|trial| {
         // All locks outside the database protect the same critical section.
         let mut section = trial.clone();
-        if trial.kind().has_lock() && trial.server().is_some() && trial.variant.is_none() {
-            section.strategy = StrategyKind::RedisSetNx.to_string();
+        if let Subject::Strategy(configuration) = &mut section.subject
+            && configuration.strategy.has_lock()
+            && trial.server().is_some()
+        {
+            configuration.strategy = StrategyKind::RedisSetNx;
         }
-        let is_new_strategy = strategies.insert(trial.strategy.clone());
+        let is_new_strategy = strategies.insert(trial.strategy());
         statements.insert(section.way()) || is_new_strategy
     });
     for trial in &mut trials {
-        trial.rtt_ms = 0.0;
-        trial.hold_ms = 0.0;
+        trial.conditions.rtt_ms = 0.0;
+        trial.conditions.hold_ms = 0.0;
     }
     trials
 }

@@ -10,6 +10,7 @@ use flashlock_analysis::report::excerpt::Localized;
 use flashlock_document::text::text;
 use flashlock_lab::server::ServerKind;
 use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::strategy::{Family, StrategyKind};
 use flashlock_trial::fault::{self, Cell, is_standalone};
@@ -62,8 +63,8 @@ pub(super) struct Menu {
 #[derive(Serialize)]
 struct Scenario {
     name: String,
-    lock: &'static str,
-    guard: &'static str,
+    lock: StrategyKind,
+    guard: Guard,
     /// The fault and its injection point.
     fault: Localized,
 }
@@ -85,7 +86,7 @@ impl Menu {
         };
         let mut cells = Vec::from_iter(fault::matrix());
         cells.retain(|cell| {
-            cell.strategy.parse().is_ok_and(is_installed_lock)
+            is_installed_lock(cell.strategy)
                 && cell.variant().is_none()
                 && !is_standalone(&cell.name())
         });

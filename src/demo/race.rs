@@ -16,7 +16,7 @@ use flashlock_trial::buyers::Buyers;
 use flashlock_trial::check::{self, Verdict};
 use flashlock_trial::history::History;
 use flashlock_trial::journal::EventKind;
-use flashlock_trial::plan::Trial;
+use flashlock_trial::plan::{Conditions, Configuration, Load, Subject, Trial};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::Services;
 use futures::future::{join_all, try_join_all};
@@ -95,7 +95,8 @@ async fn sell_stock(buyers: &Buyers<'_>) {
     buyers.sell_initial_stock().await;
 
     // A gate can report sold out while it still holds units for purchases that then fail.
-    if buyers.trial.kind().has_gate() && started.elapsed() < Duration::from_millis(DURATION_MAX_MS)
+    if buyers.trial.strategy().has_gate()
+        && started.elapsed() < Duration::from_millis(DURATION_MAX_MS)
     {
         buyers
             .services
@@ -132,12 +133,19 @@ impl Lane {
             Family::Database | Family::Gate | Family::Control => Guard::None,
         };
         let trial = Trial {
-            strategy: strategy.to_string(),
-            guard: guard.to_string(),
-            database: deployment.database,
-            stock,
-            crowd: CLIENTS_PER_LANE,
-            batch_max: 1,
+            subject: Subject::Strategy(Configuration {
+                guard,
+                ..Configuration::plain(strategy)
+            }),
+            load: Load {
+                stock,
+                crowd: CLIENTS_PER_LANE,
+                ..Load::default()
+            },
+            conditions: Conditions {
+                database: deployment.database,
+                ..Conditions::default()
+            },
             ..Trial::default()
         };
         let record = Record::new(trial);
@@ -164,7 +172,10 @@ impl Lane {
         let sale = self.record.sale();
         // The usual time limits assume that a trial has the machine to itself.
         let load = Trial {
-            lasts_ms: Some(DURATION_MAX_MS),
+            load: Load {
+                lasts_ms: Some(DURATION_MAX_MS),
+                ..self.record.trial.load
+            },
             ..self.record.trial.clone()
         };
         let buyers = Buyers::new(services, &sale, &load);

@@ -10,7 +10,7 @@ use flashlock_lab::{Lab, LabError};
 use flashlock_service::domain::error::Refusal;
 use flashlock_trial::fault::{self, FaultPlan};
 use flashlock_trial::incident::{self, IncidentPlan};
-use flashlock_trial::plan::Conditions;
+use flashlock_trial::plan::RunConditions;
 use flashlock_trial::run_directory::{begin, describe};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -120,7 +120,7 @@ impl Runner {
                     &lab,
                     &plan.cells(),
                     Product::Postgres,
-                    Conditions::default(),
+                    RunConditions::default(),
                     out,
                 )
                 .await?;

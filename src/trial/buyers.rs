@@ -14,7 +14,7 @@ use crate::driver::{Accepted, AcceptedOrders, Buyer, Driver, Schedule, poll_acce
 use crate::journal::{Answer, Change, EventKind, Phase, now};
 use crate::open_files;
 use crate::ordinary::FLAG_LIFETIME;
-use crate::plan::{Arrivals, CONTROL, Front, Trial};
+use crate::plan::{Arrivals, CONTROL, Front, Trial, Workload};
 use crate::services::{Counters, SALE_MAX, Sale, Services};
 
 /// The most purchases in flight in an open loop. More would measure the machine's limits instead of
@@ -64,14 +64,14 @@ pub struct Buyers<'a> {
 impl<'a> Buyers<'a> {
     /// Creates a load generator without sending any requests.
     pub fn new(services: &'a Services, sale: &'a Sale<'a>, trial: &'a Trial) -> Self {
-        let schedule = match trial.rate {
+        let schedule = match trial.load.rate {
             Some(_) => Schedule::open(
                 trial,
                 usize::MAX,
                 Some(IN_FLIGHT_MAX.min(open_files::requests_max())),
             ),
             None => Schedule::Closed {
-                clients: trial.crowd.into(),
+                clients: trial.load.crowd.into(),
             },
         };
         Self {
@@ -79,7 +79,7 @@ impl<'a> Buyers<'a> {
             sale,
             trial,
             driver: Driver::new(schedule),
-            sold_out: (0..trial.skus.max(1))
+            sold_out: (0..trial.load.skus.max(1))
                 .map(|_| AtomicBool::new(false))
                 .collect(),
             restocked_at: AtomicU64::new(0),
@@ -98,7 +98,10 @@ impl<'a> Buyers<'a> {
         self.begin_phase(Phase::Selling, servers).await;
         self.sell_initial_stock().await;
 
-        if self.is_sold_out() && !self.trial.is_whole_flow && !self.trial.has_checkout() {
+        if self.is_sold_out()
+            && self.trial.workload != Workload::WholeFlow
+            && !self.trial.has_checkout()
+        {
             self.begin_phase(Phase::Refusing, servers).await;
             let started = now();
             self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
@@ -145,11 +148,11 @@ impl<'a> Buyers<'a> {
 
     /// The unguarded control gets the time of any other strategy to oversell, however slow its orders are.
     fn time_max(&self) -> Duration {
-        let has_oversold = self.sold.load(Ordering::Relaxed) > self.trial.stock;
+        let has_oversold = self.sold.load(Ordering::Relaxed) > self.trial.load.stock;
         let is_decided = has_oversold || !self.trial.has_guard(Guard::None);
-        match self.trial.lasts_ms {
+        match self.trial.load.lasts_ms {
             Some(duration_ms) => Duration::from_millis(duration_ms),
-            None if self.trial.strategy == CONTROL && is_decided => CONTROL_MAX,
+            None if self.trial.strategy() == CONTROL && is_decided => CONTROL_MAX,
             None => SALE_MAX,
         }
     }
@@ -157,9 +160,9 @@ impl<'a> Buyers<'a> {
     fn should_stop_selling(&self) -> bool {
         // A strategy that has sold twice its stock might never report that it is sold out.
         let is_runaway = !self.trial.deducts_on_payment()
-            && self.sold.load(Ordering::Relaxed) >= RUNAWAY_FACTOR * self.trial.stock;
-        let is_ramp_over =
-            self.trial.arrivals == Arrivals::Stairs && self.is_overloaded.load(Ordering::Relaxed);
+            && self.sold.load(Ordering::Relaxed) >= RUNAWAY_FACTOR * self.trial.load.stock;
+        let is_ramp_over = self.trial.load.arrivals == Arrivals::Stairs
+            && self.is_overloaded.load(Ordering::Relaxed);
         self.is_sold_out() || is_runaway || is_ramp_over
     }
 
@@ -212,7 +215,8 @@ impl<'a> Buyers<'a> {
                 .run(should_continue, |buyer| self.buy(buyer, &accepted))
                 .await;
         };
-        let is_measuring_latency = self.trial.rate.is_some() && self.trial.lasts_ms.is_some();
+        let is_measuring_latency =
+            self.trial.load.rate.is_some() && self.trial.load.lasts_ms.is_some();
         let polls_late = is_measuring_latency && self.services.can_poll_late();
         poll_accepted(polls_late, purchases, |order| self.poll_order(order)).await;
     }
@@ -277,7 +281,7 @@ impl<'a> Buyers<'a> {
         if checks_out {
             tokio::time::sleep(CHECKOUT_TIME).await;
         }
-        if checks_out || self.trial.is_whole_flow {
+        if checks_out || self.trial.workload == Workload::WholeFlow {
             self.services
                 .change(self.sale, number as usize, Change::PAYMENT, &user, &order)
                 .await;
@@ -296,7 +300,7 @@ impl<'a> Buyers<'a> {
             .clone();
         stream::iter(booked)
             .enumerate()
-            .for_each_concurrent(usize::from(self.trial.crowd), |(n, order)| {
+            .for_each_concurrent(usize::from(self.trial.load.crowd), |(n, order)| {
                 self.change_order(n, order)
             })
             .await;
@@ -327,20 +331,26 @@ fn elapsed(since: u64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::{Configuration, Load, Subject};
     use crate::record::Record;
 
     #[test]
     fn the_unguarded_control_is_not_stopped_early_before_it_has_oversold() {
         let services = Services::of(Vec::new()).unwrap();
         for (guard, sold, expected) in [
-            ("none", 100, SALE_MAX),
-            ("none", 101, CONTROL_MAX),
-            ("fence", 0, CONTROL_MAX),
+            (Guard::None, 100, SALE_MAX),
+            (Guard::None, 101, CONTROL_MAX),
+            (Guard::Fence, 0, CONTROL_MAX),
         ] {
             let record = Record::new(Trial {
-                strategy: CONTROL.to_string(),
-                guard: guard.to_string(),
-                stock: 100,
+                subject: Subject::Strategy(Configuration {
+                    guard,
+                    ..Configuration::plain(CONTROL)
+                }),
+                load: Load {
+                    stock: 100,
+                    ..Load::default()
+                },
                 ..Trial::default()
             });
             let sale = record.sale();

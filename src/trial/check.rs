@@ -165,7 +165,7 @@ const SHOWN_MAX: usize = 6;
 
 /// Returns the invariants that `trial` is held to.
 pub fn checks_of(trial: &Trial) -> impl Iterator<Item = &'static Check> + use<> {
-    let is_library = trial.subject().is_library();
+    let is_library = trial.subject.is_library();
     CHECKS.iter().chain(is_library.then_some(&MUTUAL_EXCLUSION))
 }
 
@@ -179,7 +179,7 @@ impl Check {
         if !history.is_whole() {
             return Evaluation::new(Verdict::Unknown, text!("finding-incomplete"));
         }
-        if history.trial.workload().is_slice() && !SLICE_INVARIANTS.contains(&self.id) {
+        if history.trial.workload.is_slice() && !SLICE_INVARIANTS.contains(&self.id) {
             // Without the final orders, a slice cannot tell a lost order from a late one.
             return if history.is_slice_balanced() {
                 Evaluation::new(Verdict::NotTried, Text::EMPTY)

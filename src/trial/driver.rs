@@ -46,8 +46,8 @@ impl Schedule {
     /// Returns an open loop with the arrivals of `trial`, which ends with the last of its `buyers`.
     pub fn open(trial: &Trial, buyers: usize, in_flight_max: Option<usize>) -> Self {
         Self::Open {
-            arrivals: trial.arrivals,
-            rate: trial.rate.unwrap_or(1.0),
+            arrivals: trial.load.arrivals,
+            rate: trial.load.rate.unwrap_or(1.0),
             seed: trial.seed,
             buyers,
             in_flight_max,
@@ -167,6 +167,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
+    use crate::plan::Load;
 
     #[tokio::test(start_paused = true)]
     async fn each_client_of_a_closed_loop_continues_until_it_breaks_or_the_load_stops() {
@@ -200,8 +201,11 @@ mod tests {
     #[tokio::test]
     async fn an_open_loop_keeps_its_schedule_while_no_visit_completes() {
         let trial = Trial {
-            arrivals: Arrivals::Constant,
-            rate: Some(1000.0),
+            load: Load {
+                arrivals: Arrivals::Constant,
+                rate: Some(1000.0),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let all_arrived = Barrier::new(3);

@@ -21,7 +21,7 @@ use flashlock_lab::LabError;
 use flashlock_lab::proxy::{ABORTED, Point};
 use flashlock_lab::server::Database;
 use flashlock_service::domain::activity::Guard;
-use flashlock_service::domain::strategy::{Spec, StrategyKind};
+use flashlock_service::domain::strategy::StrategyKind;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +34,7 @@ use self::strategies::Strategies::{self, Except, Matching, Only, With};
 pub use self::testbed::{FaultTestbed, Setup, Way};
 pub use self::testbed::{Injection, topology};
 use self::workload::Workload;
-use crate::plan::{Subject, Variant, guard_name};
+use crate::plan::{Configuration, Subject, Variant};
 use crate::topology::Topology;
 
 /// The name in journals of the pause that a comparison runs where this matrix cannot.
@@ -161,10 +161,8 @@ pub struct Place {
 pub struct Cell {
     /// The fault to inject.
     pub fault: &'static Fault,
-    /// The name of the strategy under test.
-    pub strategy: &'static str,
-    /// The name of the activity's guard.
-    pub guard: &'static str,
+    pub strategy: StrategyKind,
+    pub guard: Guard,
     /// The injection point and the expected outcome.
     pub of: &'static Cells,
 }
@@ -172,8 +170,14 @@ pub struct Cell {
 impl Cell {
     /// Returns the unique name, such as `holder_pause.redis-set-nx.fence.write`.
     pub fn name(&self) -> String {
-        let strategy = Subject::of(self.strategy, self.variant()).name();
-        [self.fault.name, &strategy, self.guard, self.of.at.name].join(".")
+        let subject = Subject::of_service(Configuration::plain(self.strategy), self.variant());
+        format!(
+            "{}.{}.{}.{}",
+            self.fault.name,
+            subject.name(),
+            self.guard,
+            self.of.at.name
+        )
     }
 
     pub fn variant(&self) -> Option<Variant> {
@@ -187,10 +191,6 @@ impl Cell {
     fn is_outage(&self) -> bool {
         self.fault.workload == Workload::SteadySale
     }
-
-    fn spec(&self) -> Option<Spec> {
-        self.strategy.parse().ok().map(StrategyKind::spec)
-    }
 }
 
 /// Returns every scenario. Related faults are adjacent, and seeded bugs come last.
@@ -201,8 +201,8 @@ pub fn matrix() -> impl Iterator<Item = Cell> {
             for strategy in of.strategies.resolve() {
                 cells.extend(of.guards.iter().map(|&guard| Cell {
                     fault,
-                    strategy: strategy.into(),
-                    guard: guard_name(guard),
+                    strategy,
+                    guard,
                     of,
                 }));
             }
@@ -228,13 +228,13 @@ mod tests {
     /// Returns the names of the quick cells in which `strategy`, with its default guard, must not
     /// oversell or lose track of its stock.
     fn cells_that_hold(strategy: StrategyKind) -> Vec<String> {
-        let guard = guard_name(if strategy.has_lock() {
+        let guard = if strategy.has_lock() {
             Fence
         } else {
             Unguarded
-        });
+        };
         let is_evidence = |cell: &Cell| {
-            let is_default = cell.strategy == <&str>::from(strategy) && cell.guard == guard;
+            let is_default = cell.strategy == strategy && cell.guard == guard;
             is_default
                 && cell.of.profile == Profile::Quick
                 && cell.of.expect != Expect::Oversells

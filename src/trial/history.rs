@@ -153,8 +153,7 @@ impl<'a> History<'a> {
 
     /// Returns whether this is a slice that measures refusals instead of orders.
     pub fn is_refusal_slice(&self) -> bool {
-        self.trial.workload().is_slice()
-            && matches!(self.phases.first(), Some((Phase::Refusing, _)))
+        self.trial.workload.is_slice() && matches!(self.phases.first(), Some((Phase::Refusing, _)))
     }
 
     /// Returns whether a slice deducted one unit for each order that it acknowledged, and no others

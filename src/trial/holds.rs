@@ -11,7 +11,7 @@ use crate::history::History;
 use crate::journal::{Event, LockStep, Step};
 use crate::metric::Part::Mean;
 use crate::metric::{Metric, row};
-use crate::plan::{Trial, Variant};
+use crate::plan::{Subject, Trial, Variant};
 
 /// The metrics that are computed from lock events.
 pub const HOLDS: &[Metric] = &[
@@ -78,9 +78,10 @@ pub fn holds(history: &History) -> Vec<Hold> {
 
 /// Returns the holds of each lock. Locks of different SKUs may overlap, and count their own tokens.
 pub(super) fn holds_by_lock(history: &History) -> Vec<Vec<Hold>> {
+    let subject = &history.trial.subject;
     let has_sku_locks = matches!(
-        history.trial.variant,
-        Some(Variant::SkuLocks | Variant::Library)
+        subject,
+        Subject::Variant(_, Variant::SkuLocks) | Subject::Library { .. }
     );
     let mut locks: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (at, step) in lock_steps(history) {
@@ -204,10 +205,13 @@ pub fn wait_max_ms(holds: &[Hold]) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use flashlock_service::domain::strategy::StrategyKind;
+
     use proptest::prelude::*;
 
     use super::*;
     use crate::journal::EventKind;
+    use crate::plan::Configuration;
 
     fn hold() -> impl Strategy<Value = Hold> {
         (0..40_u64, 0..5_u64, 0..10_u64, prop::option::of(0..20_i64)).prop_map(
@@ -264,15 +268,22 @@ mod tests {
             step(1500, "a", Step::Lost),
             step(1601, "b", Step::Released),
         ];
-        let overlap = |guard: &str| {
+        let overlap = |guard: Guard| {
             let trial = Trial {
-                guard: guard.to_string(),
+                subject: Subject::Strategy(Configuration {
+                    guard,
+                    ..Configuration::plain(StrategyKind::RedisSetNx)
+                }),
                 ..Default::default()
             };
             overlap_ms(&holds(&History::new(&trial, &events)))
         };
         assert_eq!(
-            [overlap("none"), overlap("fence"), overlap("lease")],
+            [
+                overlap(Guard::None),
+                overlap(Guard::Fence),
+                overlap(Guard::Lease)
+            ],
             [399.0, 399.0, 0.0]
         );
     }

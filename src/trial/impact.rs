@@ -76,7 +76,7 @@ fn recovery_ms(history: &History) -> Option<f64> {
 
 /// Counts the stock writes that were rejected because of a stale fencing token.
 fn refused_by_fence(history: &History) -> usize {
-    if history.trial.fault.is_none() {
+    if history.trial.fault().is_none() {
         return [Phase::Selling, Phase::Refusing, Phase::Returning]
             .into_iter()
             .filter_map(|phase| history.work(phase, &["flashlock"], FENCE_REJECTIONS))
@@ -102,7 +102,7 @@ fn unanswered(history: &History) -> usize {
 
 /// Counts the orders of a fault scenario that received 202 and never reached the database.
 fn lost_acceptances(history: &History) -> usize {
-    if history.trial.fault.is_none() || history.stock().is_none() {
+    if history.trial.fault().is_none() || history.stock().is_none() {
         return 0;
     }
     let stored: HashSet<&str> = history.orders().map(|order| order.id).collect();

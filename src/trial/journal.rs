@@ -15,7 +15,6 @@ use std::time::Duration;
 
 pub use flashlock_platform::clock::now;
 use flashlock_platform::json_lines::JsonLines;
-use flashlock_service::domain::strategy::StrategyKind;
 pub use flashlock_service::strategy::locked::record::{LockStep, Step};
 use serde::{Deserialize, Serialize};
 
@@ -350,10 +349,6 @@ pub(crate) fn open(path: &Path) -> io::Result<(Trial, impl Iterator<Item = Event
 
 fn parse(mut lines: JsonLines) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
     let trial: Trial = lines.header()?;
-    if trial.strategy.parse::<StrategyKind>().is_err() {
-        let message = format!("unknown strategy {:?}", trial.strategy);
-        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
-    }
 
     // A journal is one trial, which is void without its last event.
     Ok((trial, lines.values().map_while(Result::ok)))
@@ -361,6 +356,8 @@ fn parse(mut lines: JsonLines) -> io::Result<(Trial, impl Iterator<Item = Event>
 
 #[cfg(test)]
 mod tests {
+    use flashlock_service::domain::strategy::StrategyKind;
+
     use super::*;
 
     #[test]
@@ -368,7 +365,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("sale.jsonl");
         std::fs::write(&path, r#"{"strategy":"redis-set-nx"}"#).unwrap();
-        assert_eq!(open(&path).unwrap().0.kind(), StrategyKind::RedisSetNx);
+        assert_eq!(open(&path).unwrap().0.strategy(), StrategyKind::RedisSetNx);
 
         std::fs::write(&path, r#"{"strategy":"redis-setnx"}"#).unwrap();
         let error = open(&path).err().unwrap().to_string();

@@ -50,7 +50,7 @@ pub const SPEED: &[Metric] = &[
         Mean(throughput(history))
     }),
     row("time_to_sell_out_s", "Time to sell out (s)", |history| {
-        Mean(if history.trial.workload().is_sale() {
+        Mean(if history.trial.workload.is_sale() {
             own_sale::sell_out_s(history)
         } else {
             history.selling_s()
@@ -175,7 +175,7 @@ fn probe_ms(history: &History, counter: &str) -> Option<f64> {
 
 /// Returns the orders per second in a slice, or until the stock sold out.
 pub(crate) fn throughput(history: &History) -> Option<f64> {
-    if history.trial.workload().is_slice() {
+    if history.trial.workload.is_slice() {
         return slice::throughput(history);
     }
     Some(history.booked() / history.selling_s()?)
@@ -189,7 +189,7 @@ pub fn intake(history: &History) -> Option<f64> {
 
 /// Returns the average number of cores that one of this process's CPU counters shows.
 fn own_cores(history: &History, counter: &str) -> Option<f64> {
-    if history.trial.workload().is_slice() {
+    if history.trial.workload.is_slice() {
         return slice::own_cores(history, counter);
     }
     let cores = history.work(Phase::Selling, &["buyers"], counter)?
@@ -233,7 +233,7 @@ fn accepted_per_s(history: &History) -> Option<f64> {
 /// Counts the buyers who were told "sold out" although a buyer who arrived later got a unit.
 fn overtaken_buyers(history: &History) -> Option<f64> {
     // With several SKUs, the later buyer may have wanted another one.
-    if !history.is_sold_out() || history.trial.skus > 1 {
+    if !history.is_sold_out() || history.trial.load.skus > 1 {
         return None;
     }
 
@@ -266,6 +266,7 @@ fn offered(history: &History) -> Option<f64> {
     let time_s = (due().max()? - due().min()?) as f64 / 1e9;
     history
         .trial
+        .load
         .rate
         .map(|_| purchases.len() as f64 / time_s)
         .filter(|rate| rate.is_finite())
@@ -275,8 +276,9 @@ fn offered(history: &History) -> Option<f64> {
 pub fn capacity(history: &History) -> Option<f64> {
     let rate = history
         .trial
+        .load
         .rate
-        .filter(|_| history.trial.arrivals == Arrivals::Stairs)?;
+        .filter(|_| history.trial.load.arrivals == Arrivals::Stairs)?;
     let start = history
         .calls_in(Phase::Selling)
         .map(|(_, call)| call.due)
@@ -313,7 +315,7 @@ pub fn capacity(history: &History) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Trial;
+    use crate::plan::{Load, Trial, Workload};
 
     /// Builds a history from rows of user, scheduled time, response time and outcome. Times are in
     /// milliseconds.
@@ -376,8 +378,11 @@ mod tests {
                 })
             });
         let trial = Trial {
-            rate: Some(100.0),
-            arrivals: Arrivals::Stairs,
+            load: Load {
+                rate: Some(100.0),
+                arrivals: Arrivals::Stairs,
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let events = sale(&buyers.collect::<Vec<_>>());
@@ -404,7 +409,11 @@ mod tests {
     #[test]
     fn an_async_slice_lasts_until_its_orders_are_booked() {
         let trial = Trial {
-            lasts_ms: Some(100),
+            workload: Workload::Slice,
+            load: Load {
+                lasts_ms: Some(100),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let mut events = sale(&[(0, 0, 50, Accepted), (1, 50, 100, Accepted)]);

@@ -3,6 +3,7 @@
 mod conditions;
 mod design;
 mod parameter;
+mod stored;
 mod subject;
 mod target;
 mod trial;
@@ -13,24 +14,21 @@ use flashlock_lab::server::ServerKind;
 use flashlock_lab::server::etcd::ETCD;
 use flashlock_lab::server::redis::{REDIS, REDLOCK};
 use flashlock_lab::server::zookeeper::ZOOKEEPER;
-use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use serde::{Deserialize, Serialize};
 
-pub use self::conditions::{CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS};
-pub(crate) use self::design::Design;
-pub use self::design::{Contention, Deduction, Front};
+pub use self::conditions::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, RunConditions};
+pub use self::design::{Contention, Deduction, Design, Front};
 pub use self::parameter::Parameter;
-pub use self::subject::{Listing, Subject, Transactions};
+pub use self::subject::{Configuration, Listing, Subject, Transactions};
 pub use self::target::{Target, TargetOptions};
-pub use self::trial::Complexity;
-pub use self::trial::Trial;
+pub use self::trial::{Complexity, Conditions, Trial};
 pub use self::variant::Variant;
-pub use self::workload::{Purpose, Workload};
+pub use self::workload::{Load, Purpose, Workload};
 
-/// The name of the negative control, which sells without a lock. If it does not oversell, the
+/// The negative control, which sells without a lock. If it does not oversell, the
 /// workload exposes no races and the run is not valid.
-pub const CONTROL: &str = "no-lock";
+pub const CONTROL: StrategyKind = StrategyKind::NoLock;
 /// The stock of a timed trial, which is large enough never to sell out.
 pub const UNLIMITED_STOCK: u32 = 1_000_000;
 /// The survivor of a crash sells these few units, so that its trial ends with a sell-out.
@@ -52,15 +50,6 @@ pub fn kinds_of(server: Option<Server>) -> &'static [&'static ServerKind] {
     }
 }
 
-/// Returns the name of `guard` in options, journals and cell names.
-pub(super) fn guard_name(guard: Guard) -> &'static str {
-    match guard {
-        Guard::None => "none",
-        Guard::Lease => "lease",
-        Guard::Fence => "fence",
-    }
-}
-
 /// The arrival process of an open-loop workload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -79,11 +68,11 @@ pub enum Arrivals {
 impl Trial {
     /// Returns the trial that kills a process of this row, unless its orders lock no stock row.
     pub fn crash(&self) -> Option<Self> {
-        (self.deduction() != Some(Deduction::InsertOnly)).then(|| Self {
+        let load = Load {
             stock: CRASH_STOCK,
             skus: 1,
-            load_percent: Workload::Crash.load_percent(),
-            ..self.clone()
-        })
+            ..self.load
+        };
+        (self.deduction() != Some(Deduction::InsertOnly)).then(|| self.under(Workload::Crash, load))
     }
 }

@@ -22,7 +22,7 @@ impl Record {
     /// Chooses the id of the trial's activity, without creating it.
     pub fn new(trial: Trial) -> Self {
         Self {
-            activity: marked_id(trial.variant),
+            activity: marked_id(&trial.subject),
             trial,
             journal: Journal::default(),
             started: Instant::now(),

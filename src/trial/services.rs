@@ -12,7 +12,6 @@ use flashlock_lab::{LabError, Node};
 use futures::future::{join_all, try_join_all};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use strum::IntoEnumIterator;
 use uuid::Uuid;
 
 use self::connection::Connections;
@@ -27,7 +26,7 @@ use self::terms::activity_terms;
 pub use self::terms::sku_name;
 use crate::driver::{Accepted, Backoff, GiveUp, Retry, deadline};
 use crate::journal::{Answer, Call, Change, EventKind, Journal, now, then};
-use crate::plan::{Design, Trial, Variant};
+use crate::plan::{Design, Subject, Trial};
 use crate::remote::Remote;
 
 /// The time limit for selling out the stock, and for retrying any one request.
@@ -112,7 +111,10 @@ impl Services {
 
     /// Returns a client for the processes that `trial` uses. It shares this client's connections.
     pub fn for_trial(&self, trial: &Trial) -> Self {
-        let count = trial.processes.map_or(self.services.len(), usize::from);
+        let count = trial
+            .conditions
+            .processes
+            .map_or(self.services.len(), usize::from);
         self.through(&self.services[..count])
     }
 
@@ -427,10 +429,14 @@ fn http_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
 
 /// Returns a random activity id that contains [`ID_MARKER`], and then the design of an ordinary
 /// transaction, which every process thereby learns.
-pub(super) fn marked_id(variant: Option<Variant>) -> Uuid {
+pub(super) fn marked_id(subject: &Subject) -> Uuid {
     let mut bytes = Uuid::new_v4().into_bytes();
     bytes[10..14].copy_from_slice(&ID_MARKER.to_be_bytes());
-    bytes[14] = variant.map_or(0, |variant| variant as u8);
+    bytes[14] = match subject {
+        Subject::Strategy(_) | Subject::Variant(..) => 0,
+        Subject::Ordinary(design) => design.id_byte(),
+        Subject::Library { .. } => Design::REDIS_LOCK.id_byte(),
+    };
     Uuid::from_bytes(bytes)
 }
 
@@ -438,10 +444,7 @@ pub(super) fn marked_id(variant: Option<Variant>) -> Uuid {
 pub(super) fn design_of(activity: Uuid) -> Option<Design> {
     let bytes = activity.as_bytes();
     let is_marked = bytes[10..14] == ID_MARKER.to_be_bytes();
-    match Variant::iter().find(|variant| is_marked && *variant as u8 == bytes[14])? {
-        Variant::Library => Variant::RedisLock.design(),
-        variant => variant.design(),
-    }
+    Design::from_id_byte(bytes[14]).filter(|_| is_marked)
 }
 
 fn has_timed_out(since: u64) -> bool {

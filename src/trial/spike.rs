@@ -47,7 +47,7 @@ struct Spike<'a> {
 
 /// Returns the time after which the sale of `trial` is stopped.
 pub fn time_limit(trial: &Trial) -> Duration {
-    if trial.workload().checks_model() {
+    if trial.workload.checks_model() {
         SPIKE_LIMIT
     } else {
         SALE_LIMIT
@@ -106,7 +106,7 @@ impl Spike<'_> {
             user: &user,
             key,
             due,
-            sku: number % usize::from(self.record.trial.skus.max(1)),
+            sku: number % usize::from(self.record.trial.load.skus.max(1)),
         };
         let give_up_at = self.stop_at.min(deadline(due, PATIENCE));
         let retry = Retry {
@@ -141,7 +141,7 @@ impl Spike<'_> {
         let sale = self.record.sale();
         tokio::select! {
             attempt = self.services.attempt_since(sent, &sale, via, purchase) => attempt,
-            () = sleep_until(self.stop_at), if self.record.trial.workload().checks_model() => {
+            () = sleep_until(self.stop_at), if self.record.trial.workload.checks_model() => {
                 purchase.record(sale.journal, sent, &Attempt::OPEN);
                 Attempt::OPEN
             }
@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
     use crate::history::History;
-    use crate::plan::{Purpose, Target, Workload};
+    use crate::plan::{Configuration, Load, Purpose, Subject, Target, Workload};
     use crate::remote::Remote;
 
     /// Sends the double click of one buyer of the spike to `routes`, and returns every outcome.
@@ -186,15 +186,19 @@ mod tests {
         };
 
         let record = Record::new(Trial {
-            strategy: StrategyKind::RedisLua.to_string(),
-            guard: "none".to_string(),
-            batch_max: 64,
-            stock: 100,
-            skus: 1,
-            crowd: 64,
-            rate: Some(1000.0),
-            lasts_ms: Some(1),
-            load_percent: Workload::Sale(Purpose::Spike).load_percent(),
+            subject: Subject::Strategy(Configuration {
+                batch_max: 64,
+                ..Configuration::plain(StrategyKind::RedisLua)
+            }),
+            workload: Workload::Sale(Purpose::Spike),
+            load: Load {
+                stock: 100,
+                skus: 1,
+                crowd: 64,
+                rate: Some(1000.0),
+                lasts_ms: Some(1),
+                ..Load::default()
+            },
             ..Trial::default()
         });
         run(&Services::at(Remote::new(&target).unwrap()), &record, &[]).await;

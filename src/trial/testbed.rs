@@ -127,10 +127,12 @@ impl Testbed {
     pub async fn open(&self, record: &Record) -> Result<(), LabError> {
         self.servers.distance.set_round_trip(0.0);
         self.services.open(record.activity, &record.trial).await?;
-        if self.topology.has_hold && record.trial.hold_ms > 0.0 {
+        if self.topology.has_hold && record.trial.conditions.hold_ms > 0.0 {
             hold::apply(&self.servers.database_url(), record).await?;
         }
-        self.servers.distance.set_round_trip(record.trial.rtt_ms);
+        self.servers
+            .distance
+            .set_round_trip(record.trial.conditions.rtt_ms);
         Ok(())
     }
 

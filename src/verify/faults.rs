@@ -119,7 +119,7 @@ async fn run_group(
 
 async fn start(lab: &Lab, backend: Backend, scenario: &Scenario) -> Result<FaultTestbed, LabError> {
     let subject = Trial {
-        strategy: scenario.strategy.to_string(),
+        subject: scenario.strategy.into(),
         ..Trial::default()
     };
     let database = servers::database(backend);

@@ -6,8 +6,9 @@ use std::process::Command;
 use flashlock_analysis::run;
 use flashlock_document::Outcome;
 use flashlock_lab::server::Database;
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::journal::{Answer, Call, Cell, EventKind, Journal, Phase};
-use flashlock_trial::plan::Trial;
+use flashlock_trial::plan::{Conditions, Trial, Workload};
 use serde_json::Value;
 
 /// Returns the history of a sale of two units in which each user in `sold` has a confirmed order.
@@ -52,12 +53,9 @@ fn sale(sold: &[&str]) -> Vec<EventKind> {
 }
 
 fn write(dir: &Path, file: &str, fault: Option<&str>, events: Vec<EventKind>) {
-    let strategy = "redis-set-nx".to_string();
-    let guard = "none".to_string();
     let trial = Trial {
-        strategy,
-        guard,
-        fault: fault.map(String::from),
+        subject: StrategyKind::RedisSetNx.into(),
+        workload: fault.map_or(Workload::SellOut, |it| Workload::Fault(it.into())),
         ..Trial::default()
     };
     let journal = Journal::default();
@@ -228,8 +226,11 @@ fn only_mariadb_bounds_the_stall_of_an_open_transaction() {
             let environment = serde_json::json!({"mariadb": {"version": version}});
             std::fs::write(dir.join("environment.json"), environment.to_string()).unwrap();
             let trial = Trial {
-                strategy: "db-for-update".to_string(),
-                database: Database::Mariadb,
+                subject: StrategyKind::DbForUpdate.into(),
+                conditions: Conditions {
+                    database: Database::Mariadb,
+                    ..Conditions::default()
+                },
                 ..Trial::default()
             };
             let journal = Journal::default();

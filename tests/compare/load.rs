@@ -6,10 +6,11 @@ use std::time::Duration;
 use flashlock_lab::Lab;
 use flashlock_lab::server::flashlock::FLASHLOCK;
 use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::buyers::Buyers;
 use flashlock_trial::history::History;
 use flashlock_trial::journal::Journal;
-use flashlock_trial::plan::Trial;
+use flashlock_trial::plan::{Configuration, Load, Subject, Trial};
 use flashlock_trial::services::{Sale, Services};
 use futures::join;
 use tokio::time::sleep;
@@ -35,13 +36,18 @@ async fn open_loop_latency_reveals_a_stall() {
 
     let out = tempfile::tempdir().unwrap();
     let count_slow = async |rate, stock| {
-        let strategy = "db-conditional-update".to_string();
+        let strategy = StrategyKind::DbConditionalUpdate;
         let trial = Trial {
-            strategy,
-            stock,
-            crowd: 4,
-            rate,
-            batch_max: 64,
+            subject: Subject::Strategy(Configuration {
+                batch_max: 64,
+                ..Configuration::plain(strategy)
+            }),
+            load: Load {
+                stock,
+                crowd: 4,
+                rate,
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let journal = Journal::default();

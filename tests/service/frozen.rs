@@ -9,7 +9,7 @@ use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::mysql::MYSQL;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::{Deduction, Design, Front};
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::Connection;
@@ -32,15 +32,15 @@ async fn open_twin(database: &Database) -> Shop {
     Shop::open_on("", 2, "--ordinary-statements 0 --without-jobs", &servers).await
 }
 
-async fn create_activity(shop: &Shop, design: Variant) -> String {
+async fn create_activity(shop: &Shop, design: Design) -> String {
     // The id of an activity names its design.
     let id = format!(
         "{:08x}-0000-4000-8000-f1a5410c{:02x}00",
         rand::random::<u32>(),
-        design as u8
+        design.id_byte()
     );
-    let (strategy, terms) = match design {
-        Variant::FlagBuckets => ("db-buckets", json!({"id": id, "buckets": 2})),
+    let (strategy, terms) = match design.deduction {
+        Deduction::Buckets => ("db-buckets", json!({"id": id, "buckets": 2})),
         _ => ("db-conditional-update", json!({"id": id})),
     };
     shop.create(strategy, &[("tea", 100)], terms).await
@@ -83,7 +83,7 @@ async fn the_twin_opens_a_sale_after_an_idle_minute() {
     let on = async |kind| {
         let database = Database::start(kind).await;
         let shop = open_twin(&database).await;
-        let activity = create_activity(&shop, Variant::UpdateLast).await;
+        let activity = create_activity(&shop, Design::UPDATE_LAST).await;
         // The twin neither tests a connection nor retries, so a closed one would fail a purchase.
         let click = async |user: usize| {
             shop.click(0, &activity, &user.to_string(), "1", "tea")
@@ -115,7 +115,7 @@ async fn the_java_shop_opens_a_sale_after_an_idle_minute_on_the_same_connections
     assert_eq!(sessions(&database).await, before);
 }
 
-async fn assert_the_twin_resumes(kind: &'static ServerKind, designs: &[Variant]) {
+async fn assert_the_twin_resumes(kind: &'static ServerKind, designs: &[Design]) {
     let database = Database::start(kind).await;
     let shop = open_twin(&database).await;
     let mut activities = Vec::new();
@@ -191,14 +191,14 @@ mod alone {
     async fn every_deduction_of_the_twin_sells_again_after_a_process_freezes() {
         // These fill the pool, so the batch runs afterwards.
         let unbatched = [
-            Variant::UpdateFirst,
-            Variant::LuaGate,
-            Variant::ReadForUpdate,
-            Variant::Version,
-            Variant::FlagBuckets,
-            Variant::RedisLock,
+            Design::new(Front::None, Deduction::UpdateFirst),
+            Design::new(Front::Lua, Deduction::UpdateLast),
+            Design::new(Front::Read, Deduction::ForUpdate),
+            Design::new(Front::None, Deduction::Version),
+            Design::new(Front::Flag, Deduction::Buckets),
+            Design::REDIS_LOCK,
         ];
-        for designs in [&unbatched[..], &[Variant::Batch]] {
+        for designs in [&unbatched[..], &[Design::BATCH]] {
             join_all([&POSTGRES, &MARIADB].map(|kind| assert_the_twin_resumes(kind, designs)))
                 .await;
         }

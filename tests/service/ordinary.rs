@@ -2,7 +2,7 @@
 
 use flashlock_lab::Lab;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::{Deduction, Design, Front};
 use futures::future::join_all;
 use serde_json::json;
 
@@ -15,12 +15,12 @@ async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
     let shop = Shop::open_on("postgres", 1, "--ordinary-statements 0", &servers).await;
 
     for (design, after_loss) in [
-        (Variant::Lua, 201),
-        (Variant::RedisLock, 409),
-        (Variant::LuaGate, 409),
+        (Design::new(Front::Lua, Deduction::InsertOnly), 201),
+        (Design::REDIS_LOCK, 409),
+        (Design::new(Front::Lua, Deduction::UpdateLast), 409),
     ] {
         // The id of an activity names its design.
-        let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design as u8);
+        let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design.id_byte());
         let activity = shop
             .create("db-conditional-update", &[("tea", 1)], json!({"id": id}))
             .await;
@@ -40,11 +40,11 @@ async fn every_front_replays_a_winner_and_sells_a_returned_unit() {
     let shop = Shop::open_on("postgres", 2, "--ordinary-statements 0", &servers).await;
 
     for design in [
-        Variant::ReadBuckets,
-        Variant::FlagBuckets,
-        Variant::LuaBuckets,
+        Design::new(Front::Read, Deduction::Buckets),
+        Design::new(Front::Flag, Deduction::Buckets),
+        Design::new(Front::Lua, Deduction::Buckets),
     ] {
-        let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design as u8);
+        let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design.id_byte());
         let activity = shop
             .create("db-buckets", &[("tea", 1)], json!({"id": id}))
             .await;
@@ -66,7 +66,7 @@ async fn postgres_compiles_no_statement_of_an_ordinary_transaction() {
         .await;
     let id = format!(
         "00000000-0000-4000-8000-f1a5410c{:02x}00",
-        Variant::UpdateFirst as u8
+        Design::new(Front::None, Deduction::UpdateFirst).id_byte()
     );
     let activity = shop
         .create("db-conditional-update", &[("tea", 1)], json!({"id": id}))
@@ -86,7 +86,7 @@ async fn batches_of_two_processes_sell_each_unit_once_whatever_the_users_are_cal
         let shop = Shop::open(database, 2, &format!("--ordinary-statements {extra}")).await;
         let id = format!(
             "00000000-0000-4000-8000-f1a5410c{:02x}00",
-            Variant::Batch as u8
+            Design::BATCH.id_byte()
         );
         let activity = shop
             .create(

@@ -110,7 +110,8 @@ impl<'a> Candidate<'a> {
         }
 
         let options = self.run.designs().filter(|design| {
-            let is_option = design.row.trial.variant.is_some() && self.row.trial.variant.is_none();
+            let is_option =
+                design.row.trial.variant().is_some() && self.row.trial.subject.is_strategy();
             is_option && design.row.kind() == self.row.kind()
         });
         reasons.extend(options.filter_map(|design| design.advice()));
@@ -176,7 +177,7 @@ impl<'a> Candidate<'a> {
             Some(Durability::Second) => Loss::Second,
             Some(Durability::Fsync) => Loss::Nothing,
             // Redis is not durable unless it is configured to be.
-            None if self.row.trial.booking == Booking::Async => Loss::All,
+            None if self.row.trial.booking() == Booking::Async => Loss::All,
             // Every configuration shares the database, so this is a caveat and not an objection.
             None => return None,
         };
@@ -206,7 +207,7 @@ impl<'a> Candidate<'a> {
         let outages: Vec<_> = self
             .run
             .confirmed_faults(self.row)
-            .filter(|it| it.trial.booking == self.row.trial.booking)
+            .filter(|it| it.trial.booking() == self.row.trial.booking())
             .filter(|it| {
                 it.scenario_id()
                     .is_some_and(|id| NODE_FAULTS.contains(&id.fault))

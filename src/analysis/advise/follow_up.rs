@@ -41,7 +41,7 @@ pub fn finalists(run: &Run) -> Vec<&Row> {
 pub fn batched(run: &Run) -> Vec<&Row> {
     conditions(run)
         .flat_map(|condition| safe_strategies(run, Demand::DEFAULT, condition))
-        .filter(|row| row.trial.batch_max > 1)
+        .filter(|row| row.trial.batch_max() > 1)
         .collect()
 }
 

@@ -111,7 +111,7 @@ impl<'a> Ranking<'a> {
             return Vec::new();
         };
         let is_as_fast = |other: &Candidate| {
-            if best.row.trial.workload().is_own_sale() {
+            if best.row.trial.workload.is_own_sale() {
                 let ratio = other.assess().distance_s / best.assess().distance_s;
                 (1.0 / SIMILAR_WAIT..=SIMILAR_WAIT).contains(&ratio)
             } else {

@@ -59,7 +59,7 @@ pub(crate) struct Check<'a> {
 
 impl Effort {
     pub(crate) fn of(row: &Row) -> Self {
-        if row.trial.booking == Booking::Async {
+        if row.trial.booking() == Booking::Async {
             Self::Queue
         } else if row.is_batched() {
             Self::Batching

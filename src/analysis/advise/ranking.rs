@@ -194,8 +194,8 @@ pub(crate) fn unmeasured(
     for (parameter, wanted) in requirements.conditions().fixed() {
         let measured = match parameter {
             Parameter::RttMs => run.added_rtt_ms(condition),
-            Parameter::HoldMs => trial.hold_ms,
-            Parameter::Skus => trial.skus.max(1).into(),
+            Parameter::HoldMs => trial.conditions.hold_ms,
+            Parameter::Skus => trial.load.skus.max(1).into(),
             _ => processes as f64,
         };
         let is_fitted = Condition(Some((parameter, wanted))) == Condition::FITTED

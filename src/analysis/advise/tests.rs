@@ -5,7 +5,7 @@ mod published;
 
 use flashlock_lab::server::Product;
 use flashlock_trial::check::CHECKS;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::{Deduction, Design, Front};
 use serde_json::{Value as Json, json};
 
 use super::*;
@@ -13,16 +13,28 @@ use crate::plan::OwnSale;
 use crate::run::{Group, load_run_or_report};
 
 /// Each design with its orders and refusals per second.
-const RATES: [(Variant, f64, f64); 5] = [
-    (Variant::Buckets, 1189.0, 1458.0),
-    (Variant::ReadFirst, 424.0, 3086.0),
-    (Variant::LuaGate, 443.0, 10_698.0),
-    (Variant::RedisLock, 111.0, 190.0),
-    (Variant::Lua, 1766.0, 10_698.0),
+const RATES: [(Design, f64, f64); 5] = [
+    (Design::new(Front::None, Deduction::Buckets), 1189.0, 1458.0),
+    (
+        Design::new(Front::Read, Deduction::UpdateLast),
+        424.0,
+        3086.0,
+    ),
+    (
+        Design::new(Front::Lua, Deduction::UpdateLast),
+        443.0,
+        10_698.0,
+    ),
+    (Design::REDIS_LOCK, 111.0, 190.0),
+    (
+        Design::new(Front::Lua, Deduction::InsertOnly),
+        1766.0,
+        10_698.0,
+    ),
 ];
 
 /// Returns a row of `report.json` that has passed its checks.
-fn row(design: Variant, figures: &[(&str, f64)]) -> Json {
+fn row(design: Design, figures: &[(&str, f64)]) -> Json {
     let passed = json!({"verdict": "ok", "count": 0, "lines": []});
     json!({
         "name": design,
@@ -34,7 +46,7 @@ fn row(design: Variant, figures: &[(&str, f64)]) -> Json {
 }
 
 /// Returns a real sale of 100 units, with 5 s of arrivals.
-fn sale(design: Variant, rate: f64, losers_s: f64) -> Json {
+fn sale(design: Design, rate: f64, losers_s: f64) -> Json {
     let figures = [
         ("time_to_sell_out_s", 0.3),
         ("winner_p99_ms", 200.0),
@@ -48,7 +60,7 @@ fn sale(design: Variant, rate: f64, losers_s: f64) -> Json {
 }
 
 fn run_of(rows: &[Json]) -> Run {
-    let mut control = row(Variant::Lua, &[]);
+    let mut control = row(Design::new(Front::Lua, Deduction::InsertOnly), &[]);
     control["trial"] = json!({"strategy": "no-lock", "guard": "none"});
     control["oversold_in"] = 1.into();
     let report = json!({
@@ -184,11 +196,15 @@ fn a_sale_that_just_holds_loses_its_tick_on_an_unmeasured_deployment() {
 #[test]
 fn a_real_sale_overrides_its_cell_and_casts_doubt_on_larger_ones() {
     let cells = |losers_s| {
-        let mut check = sale(Variant::LuaGate, 1000.0, losers_s);
+        let mut check = sale(
+            Design::new(Front::Lua, Deduction::UpdateLast),
+            1000.0,
+            losers_s,
+        );
         check["trial"]["load_percent"] = 254.into();
         let run = run_of(&[
             row(
-                Variant::LuaGate,
+                Design::new(Front::Lua, Deduction::UpdateLast),
                 &[("selling_rate_per_s", 2000.0), ("refusals_per_s", 40_000.0)],
             ),
             check,
@@ -202,7 +218,10 @@ fn a_real_sale_overrides_its_cell_and_casts_doubt_on_larger_ones() {
 
 #[test]
 fn a_run_without_refusals_says_that_it_could_not_judge_the_losers() {
-    let run = run_of(&[row(Variant::Buckets, &[("selling_rate_per_s", 1189.0)])]);
+    let run = run_of(&[row(
+        Design::new(Front::None, Deduction::Buckets),
+        &[("selling_rate_per_s", 1189.0)],
+    )]);
     let requirements = requirements(100.0, 50_000.0);
     let best = Ranking::new(&run, &requirements).recommended().unwrap();
     assert_eq!(best.assess().holds(), None);
@@ -217,7 +236,7 @@ fn a_run_without_refusals_says_that_it_could_not_judge_the_losers() {
 fn noisy_refusals_cannot_put_a_slower_strategy_on_the_map() {
     let strategy = |name: &str, orders, refusals| {
         let mut row = row(
-            Variant::Lua,
+            Design::new(Front::Lua, Deduction::InsertOnly),
             &[("selling_rate_per_s", orders), ("refusals_per_s", refusals)],
         );
         row["name"] = name.into();
@@ -244,8 +263,12 @@ fn noisy_refusals_cannot_put_a_slower_strategy_on_the_map() {
 #[test]
 fn the_checks_start_with_the_largest_cells_that_the_map_names() {
     let rows = [
-        (Variant::ReadFirst, 1200.0, 16_000.0),
-        (Variant::Batch, 1700.0, 60_000.0),
+        (
+            Design::new(Front::Read, Deduction::UpdateLast),
+            1200.0,
+            16_000.0,
+        ),
+        (Design::BATCH, 1700.0, 60_000.0),
     ]
     .map(|(design, orders, refusals)| {
         row(
@@ -271,7 +294,11 @@ fn the_checks_start_with_the_largest_cells_that_the_map_names() {
 
 #[test]
 fn only_a_result_within_the_noise_is_repeated() {
-    let designs = [Variant::ReadFirst, Variant::Buckets, Variant::LuaGate];
+    let designs = [
+        Design::new(Front::Read, Deduction::UpdateLast),
+        Design::new(Front::None, Deduction::Buckets),
+        Design::new(Front::Lua, Deduction::UpdateLast),
+    ];
     for (waits, repeated) in [
         ([0.3, 0.3, 0.1], &[][..]),
         ([1.2, 0.3, 0.1], &designs[..2]),
@@ -288,7 +315,7 @@ fn only_a_result_within_the_noise_is_repeated() {
         });
         let chosen: Vec<_> = follow_up::undecided(&run)
             .iter()
-            .filter_map(|it| it.variant)
+            .filter_map(|it| it.design())
             .collect();
         assert_eq!(chosen, repeated, "{waits:?}");
     }
@@ -297,11 +324,27 @@ fn only_a_result_within_the_noise_is_repeated() {
 /// Returns a run with two service processes, in which `batch` is the fastest design.
 fn run_with_batch() -> Run {
     let rows = [
-        (Variant::ReadFirst, 400.0, 5000.0),
-        (Variant::Batch, 5000.0, 20_000.0),
-        (Variant::Buckets, 1500.0, 20_000.0),
-        (Variant::FlagUpdateLast, 400.0, 20_000.0),
-        (Variant::LuaBuckets, 1500.0, 20_000.0),
+        (
+            Design::new(Front::Read, Deduction::UpdateLast),
+            400.0,
+            5000.0,
+        ),
+        (Design::BATCH, 5000.0, 20_000.0),
+        (
+            Design::new(Front::None, Deduction::Buckets),
+            1500.0,
+            20_000.0,
+        ),
+        (
+            Design::new(Front::Flag, Deduction::UpdateLast),
+            400.0,
+            20_000.0,
+        ),
+        (
+            Design::new(Front::Lua, Deduction::Buckets),
+            1500.0,
+            20_000.0,
+        ),
     ]
     .map(|(design, orders, refusals)| {
         let mut row = row(

@@ -20,7 +20,7 @@ impl Vary {
     pub fn sweep(&self, base: &Trial) -> impl Iterator<Item = Trial> {
         self.values.iter().map(|&value| {
             let mut trial = base.clone();
-            trial.varied = Some((self.parameter.to_string(), value));
+            trial.conditions.varied = Some((self.parameter, value));
             self.parameter.set(&mut trial, value);
             trial
         })

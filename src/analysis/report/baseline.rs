@@ -75,7 +75,7 @@ const METRICS: &[Metric] = &[
 pub(super) fn section(run: &Run, baseline: &Run) -> Section {
     let pairs: Vec<_> = run
         .rows_without_faults()
-        .filter(|row| !row.trial.is_twin && !row.trial.workload().checks_model())
+        .filter(|row| !row.trial.is_twin && !row.trial.workload.checks_model())
         .filter_map(|new| {
             Some(Pair {
                 new,
@@ -137,8 +137,8 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
 pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
     if row.is_control()
         || matches!(
-            row.trial.workload(),
-            Workload::Expiry | Workload::SaturationStep
+            row.trial.workload,
+            Workload::Expiry { .. } | Workload::SaturationStep
         )
     {
         return None;
@@ -151,15 +151,15 @@ pub(super) fn counterpart<'a>(row: &Row, baseline: &'a Run) -> Option<&'a Row> {
 
 /// Returns whether `baseline` ran the steady load of `row` at another rate, on which latency depends.
 pub(super) fn has_other_rate(row: &Row, baseline: &Run) -> bool {
-    let differs = |old: &Row| old.name == row.name && old.trial.rate != row.trial.rate;
-    row.trial.workload() == Workload::Steady && baseline.loads().iter().any(differs)
+    let differs = |old: &Row| old.name == row.name && old.trial.load.rate != row.trial.load.rate;
+    row.trial.workload == Workload::Steady && baseline.loads().iter().any(differs)
 }
 
 /// Returns whether `baseline` ran the closed loop of `row` with another number of clients. The two rates
 /// then say nothing about a change in speed.
 pub(super) fn has_other_clients(row: &Row, baseline: &Run) -> bool {
-    let differs = |old: &Row| old.name == row.name && old.trial.crowd != row.trial.crowd;
-    row.trial.rate.is_none()
+    let differs = |old: &Row| old.name == row.name && old.trial.load.crowd != row.trial.load.crowd;
+    row.trial.load.rate.is_none()
         && row.trial.is_batched()
         && baseline.rows_without_faults().any(differs)
 }
@@ -177,9 +177,9 @@ fn bounded(ratio: f64) -> f64 {
 impl Pair<'_> {
     /// Names the code that the rows measure: a library, or else a strategy.
     fn implementation(&self) -> &str {
-        match self.new.trial.subject() {
+        match &self.new.trial.subject {
             Subject::Library { label, .. } => label,
-            _ => &self.new.trial.strategy,
+            _ => self.new.trial.strategy().into(),
         }
     }
 

@@ -144,17 +144,22 @@ fn section(result: &IncidentResult, dir: &Path) -> Section {
 fn load(Measurement { trial, .. }: &Measurement) -> Text {
     let mut facts = vec![text!(
         "setup-clients",
-        count = format_number(trial.crowd.into())
+        count = format_number(trial.load.crowd.into())
     )];
-    facts.extend(trial.rate.map(|rate| text!("setup-rate", rate = rate)));
-    facts.push(match trial.lasts_ms {
+    facts.extend(trial.load.rate.map(|rate| text!("setup-rate", rate = rate)));
+    facts.push(match trial.load.lasts_ms {
         Some(ms) => text!("incident-duration", seconds = ms / 1000),
-        None => text!("incident-stock", units = u64::from(trial.stock)),
+        None => text!("incident-stock", units = u64::from(trial.load.stock)),
     });
-    if trial.hold_ms > 0.0 {
-        facts.push(text!("incident-work", ms = trial.hold_ms));
+    if trial.conditions.hold_ms > 0.0 {
+        facts.push(text!("incident-work", ms = trial.conditions.hold_ms));
     }
-    facts.extend(trial.lease_ms.map(|ms| text!("incident-lease", ms = ms)));
+    facts.extend(
+        trial
+            .configuration()
+            .lease_ms
+            .map(|ms| text!("incident-lease", ms = ms)),
+    );
     text!("incident-load", facts = Text::List(facts))
 }
 

@@ -108,7 +108,7 @@ impl Limit {
             is_measured |= new.or(old).is_some();
 
             // The percentiles of an overloaded row only reflect the length of its trials.
-            if row.trial.workload() == Workload::Steady && !run.sustains(row) {
+            if row.trial.workload == Workload::Steady && !run.sustains(row) {
                 findings.gaps.push(format!(
                     "{source}: not checked in full for {name}, which could not sustain its load"
                 ));
@@ -164,21 +164,23 @@ impl Limit {
 
     fn applies_to(&self, row: &Row) -> bool {
         let trial = &row.trial;
-        let is_representative = match trial.workload() {
-            Workload::SellOut | Workload::Fault | Workload::Sale(Purpose::Own) => true,
+        let is_representative = match trial.workload {
+            Workload::SellOut | Workload::Fault(_) | Workload::Sale(Purpose::Own) => true,
             Workload::WholeFlow => metrics::FLOW.iter().any(|flow| flow.name == self.metric),
             Workload::Latency { percent } => {
-                percent == TYPICAL_LOAD_PERCENT && trial.varied.is_none()
+                percent == TYPICAL_LOAD_PERCENT && trial.conditions.varied.is_none()
             }
             // A ramp ends in overload, so its other metrics are not representative.
-            Workload::Ramp => self.metric == metrics::CAPACITY.name && trial.varied.is_none(),
+            Workload::Ramp => {
+                self.metric == metrics::CAPACITY.name && trial.conditions.varied.is_none()
+            }
             Workload::Steady => steady::METRICS.iter().any(|it| it.name == self.metric),
             Workload::Crash => self.metric == outage::OUTAGE,
             Workload::Slice
             | Workload::LongSlice
             | Workload::SaturationStep
             | Workload::Sale(_)
-            | Workload::Expiry => false,
+            | Workload::Expiry { .. } => false,
         };
         let matches_strategy = trial.qualified_strategy() == self.subject && is_representative;
         !trial.is_twin && (matches_strategy || row.name == self.subject)

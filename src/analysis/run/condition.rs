@@ -16,8 +16,7 @@ impl Condition {
     pub(crate) const FITTED: Self = Self(Some((Parameter::RttMs, FITTED_RTT_MS)));
 
     pub fn of(row: &Row) -> Self {
-        let varied = row.trial.varied.as_ref();
-        Self(varied.and_then(|(name, value)| Some((name.parse().ok()?, *value))))
+        Self(row.trial.conditions.varied)
     }
 
     /// Returns the value of `parameter`, if that is the one which is varied.
@@ -117,28 +116,22 @@ impl Run {
 
     fn main_rows(&self) -> impl Iterator<Item = &Row> {
         let others = self.loads().iter().filter(|row| {
-            let is_main = match row.trial.subject().listing() {
+            let is_main = match row.trial.subject.listing() {
                 Listing::Ordinary => true,
                 Listing::Locks => false,
-                Listing::Results | Listing::Loads => row.trial.varied.is_some(),
+                Listing::Results | Listing::Loads => row.trial.conditions.varied.is_some(),
             };
-            is_main && !row.trial.workload().is_load_test()
+            is_main && !row.trial.workload.is_load_test()
         });
         self.results().iter().chain(self.curves()).chain(others)
     }
 
     /// Returns the measurement of `row`'s configuration under `condition`.
     pub fn at(&self, row: &Row, condition: Condition) -> Option<&Row> {
-        // The advice calls this very often, so the cheapest tests come first.
-        self.main_rows()
-            .filter(|other| {
-                other.trial.variant == row.trial.variant
-                    && other.trial.strategy == row.trial.strategy
-            })
-            .find(|other| {
-                !other.trial.is_twin
-                    && other.has_configuration_of(row)
-                    && Condition::of(other) == condition
-            })
+        self.main_rows().find(|other| {
+            !other.trial.is_twin
+                && other.has_configuration_of(row)
+                && Condition::of(other) == condition
+        })
     }
 }

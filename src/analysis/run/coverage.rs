@@ -32,7 +32,10 @@ impl Run {
     }
 
     fn lacks_last_stage(&self) -> bool {
-        let has_expiry_trial = self.rows_with(Workload::Expiry).next().is_some();
+        let has_expiry_trial = self
+            .loads()
+            .iter()
+            .any(|row| matches!(row.trial.workload, Workload::Expiry { .. }));
         // A plan that names only the control has no expiry trial.
         let has_subject =
             self.choices().next().is_some() || self.plan.strategies != [StrategyKind::NoLock];
@@ -75,17 +78,17 @@ impl Row {
     /// Returns the name of a scenario in which this strategy and guard are known to oversell,
     /// whether or not the run includes it. Seeded bugs do not count.
     pub(crate) fn known_oversell(&self) -> Option<String> {
-        self.known_oversells(&self.trial.guard)
+        self.known_oversells(self.trial.guard())
             .next()
             .map(Cell::name)
     }
 
     /// Returns every scenario in which this strategy is known to oversell with `guard`.
-    pub(crate) fn known_oversells(&self, guard: &str) -> impl Iterator<Item = &'static Cell> {
+    pub(crate) fn known_oversells(&self, guard: Guard) -> impl Iterator<Item = &'static Cell> {
         MATRIX
             .iter()
-            .filter(|cell| cell.strategy == self.trial.strategy && !is_seeded_bug(cell))
-            .filter(|cell| cell.variant().is_none() || cell.variant() == self.trial.variant)
+            .filter(|cell| cell.strategy == self.trial.strategy() && !is_seeded_bug(cell))
+            .filter(|cell| cell.variant().is_none() || cell.variant() == self.trial.variant())
             .filter(move |cell| cell.guard == guard && cell.of.expect == Expect::Oversells)
     }
 

@@ -4,12 +4,12 @@ use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::Verdict;
-use flashlock_trial::plan::{Subject, Trial, Variant};
+use flashlock_trial::plan::{Configuration, Subject, Trial, Variant};
 
 use super::{Row, Run};
 
 /// The results with and without a design, under the same load.
-pub struct Design<'a> {
+pub struct Alternative<'a> {
     pub row: &'a Row,
     pub baseline: &'a Row,
     /// A sentence on when to use the design.
@@ -18,41 +18,50 @@ pub struct Design<'a> {
 
 impl Run {
     /// Returns the designs that the run measured together with their baselines.
-    pub fn designs(&self) -> impl Iterator<Item = Design<'_>> {
+    pub fn designs(&self) -> impl Iterator<Item = Alternative<'_>> {
         self.design_rows().filter_map(|row| self.design(row))
     }
 
     fn design_rows(&self) -> impl Iterator<Item = &Row> {
-        let is_design = |row: &&Row| matches!(row.trial.subject(), Subject::Variant(..));
+        let is_design = |row: &&Row| matches!(row.trial.subject, Subject::Variant(..));
         let variants = self.loads().iter().filter(is_design);
         self.choices().chain(variants)
     }
 
-    fn design<'a>(&'a self, row: &'a Row) -> Option<Design<'a>> {
-        let mut baseline = Trial {
-            variant: None,
-            ..row.trial.clone()
-        };
-        let purpose = match row.trial.variant {
-            None if row.kind() == StrategyKind::DbBuckets => {
-                baseline.strategy = StrategyKind::DbConditionalUpdate.to_string();
-                text!("design-buckets")
+    fn design<'a>(&'a self, row: &'a Row) -> Option<Alternative<'a>> {
+        let configuration = row.trial.configuration();
+        let with = |variant| Subject::of_service(configuration, variant);
+        let (subject, purpose) = match row.trial.subject {
+            Subject::Strategy(_) if row.kind() == StrategyKind::DbBuckets => {
+                let strategy = StrategyKind::DbConditionalUpdate;
+                (
+                    Subject::Strategy(Configuration {
+                        strategy,
+                        ..configuration
+                    }),
+                    text!("design-buckets"),
+                )
             }
-            Some(Variant::SkuLocks) => {
-                baseline.variant = Some(Variant::ActivityLock);
-                text!("design-sku-locks", skus = row.trial.skus)
+            Subject::Variant(_, Variant::SkuLocks) => (
+                with(Some(Variant::ActivityLock)),
+                text!("design-sku-locks", skus = row.trial.load.skus),
+            ),
+            Subject::Variant(_, Variant::DeductOnPayment) => {
+                (with(Some(Variant::DeductOnOrder)), text!("design-deduct"))
             }
-            Some(Variant::DeductOnPayment) => {
-                baseline.variant = Some(Variant::DeductOnOrder);
-                text!("design-deduct")
+            Subject::Variant(_, Variant::Gate) => (with(None), text!("design-gate")),
+            Subject::Variant(_, Variant::SharedLimits) => {
+                (with(None), text!("design-shared-limits"))
             }
-            Some(Variant::Gate) => text!("design-gate"),
-            Some(Variant::SharedLimits) => text!("design-shared-limits"),
             _ => return None,
+        };
+        let baseline = Trial {
+            subject,
+            ..row.trial.clone()
         };
         let name = baseline.name();
         let baseline = self.design_rows().find(|other| other.name == name)?;
-        Some(Design {
+        Some(Alternative {
             row,
             baseline,
             purpose,
@@ -60,21 +69,21 @@ impl Run {
     }
 }
 
-impl Design<'_> {
+impl Alternative<'_> {
     /// States when to use the design and what it did, if it was measured and passed its checks.
     pub(crate) fn advice(&self) -> Option<Text> {
         let effect = if self.row.trial.has_checkout() {
             text!(
                 "design-deduct-effect",
                 held = format_number(self.baseline.figure("unpaid_units")?),
-                stock = u64::from(self.row.trial.stock),
+                stock = u64::from(self.row.trial.load.stock),
                 refunded = format_number(self.row.figure("refunded_buyers")?)
             )
         } else {
             text!(
                 "design-effect",
                 ratio = format_number(self.row.throughput_ratio(self.baseline)?.value),
-                size = self.row.trial.batch_max
+                size = self.row.trial.batch_max()
             )
         };
         (self.row.worst() < Verdict::Unknown)

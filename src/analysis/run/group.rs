@@ -21,13 +21,13 @@ pub(crate) enum Group {
 impl Group {
     pub(super) fn of(row: &Row, plan: &Plan) -> Self {
         let only_fits = plan.vary.is_none() && Condition::of(row) == Condition::FITTED;
-        let subject = row.trial.subject();
-        match (row.trial.workload(), subject.listing()) {
-            (Workload::Fault, _) => Self::Faults,
+        let subject = &row.trial.subject;
+        match (&row.trial.workload, subject.listing()) {
+            (Workload::Fault(_), _) => Self::Faults,
             (Workload::Sale(Purpose::Own), _) if subject.is_main() => Self::Results,
             (_, Listing::Ordinary | Listing::Locks) => Self::Loads,
             (workload, _) if workload.is_load_test() || only_fits => Self::Loads,
-            _ if row.trial.varied.is_some() => Self::Curves,
+            _ if row.trial.conditions.varied.is_some() => Self::Curves,
             (Workload::SellOut, Listing::Results) => Self::Results,
             _ => Self::Loads,
         }
@@ -43,7 +43,7 @@ impl Run {
     pub(crate) fn rows_with(&self, workload: Workload) -> impl Iterator<Item = &Row> {
         self.rows
             .iter()
-            .filter(move |row| row.trial.workload() == workload)
+            .filter(move |row| row.trial.workload == workload)
     }
 
     pub fn rows_without_faults(&self) -> impl Iterator<Item = &Row> {

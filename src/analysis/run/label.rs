@@ -18,16 +18,19 @@ impl Row {
         if trial.is_twin {
             label = text!("row-repeat", row = label);
         }
-        label = match trial.workload() {
+        label = match trial.workload {
             Workload::SaturationStep => {
-                Text::list([label, text!("setup-clients", count = trial.crowd)])
+                Text::list([label, text!("setup-clients", count = trial.load.crowd)])
             }
             Workload::Sale(Purpose::MapCheck) => Text::list([
                 label,
-                text!("setup-stock", count = format_number(trial.stock.into())),
+                text!(
+                    "setup-stock",
+                    count = format_number(trial.load.stock.into())
+                ),
                 text!(
                     "setup-rate",
-                    rate = format_number(trial.rate.unwrap_or_default())
+                    rate = format_number(trial.load.rate.unwrap_or_default())
                 ),
             ]),
             Workload::Sale(Purpose::Spike) => text!("row-spike", row = label),
@@ -36,14 +39,14 @@ impl Row {
             Workload::Ramp => text!("row-ramp", row = label),
             Workload::Steady => text!("row-steady", row = label),
             Workload::Crash => text!("row-crash", row = label),
-            Workload::Expiry => text!("row-unpaid", row = label),
+            Workload::Expiry { .. } => text!("row-unpaid", row = label),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut
             | Workload::Slice
             | Workload::LongSlice
-            | Workload::Fault => label,
+            | Workload::Fault(_) => label,
         };
-        if let Some((parameter, value)) = &trial.varied {
+        if let Some((parameter, value)) = &trial.conditions.varied {
             label = Text::list([label, format!("{parameter} {value}").into()]);
         }
         if let Some(fault) = self.fault_label() {
@@ -55,15 +58,15 @@ impl Row {
     /// Names the strategy, guard, batch size and booking mode, without the load.
     pub(crate) fn configuration_label(&self) -> Text {
         let mut label = self.strategy_label();
-        if self.trial.batch_max > 1 {
-            label = text!("row-batch", row = label, size = self.trial.batch_max);
+        if self.trial.batch_max() > 1 {
+            label = text!("row-batch", row = label, size = self.trial.batch_max());
         }
         self.with_booking(label)
     }
 
     /// Names the configuration, without its batch size if that is the service's default.
     pub(crate) fn short_label(&self) -> Text {
-        if self.trial.batch_max == DEFAULT_BATCH_MAX {
+        if self.trial.batch_max() == DEFAULT_BATCH_MAX {
             self.with_booking(self.strategy_label())
         } else {
             self.configuration_label()
@@ -81,7 +84,7 @@ impl Row {
 
     /// Names the design of an ordinary transaction, where the context says that it is one.
     pub(crate) fn design_label(&self) -> Text {
-        match self.trial.subject() {
+        match self.trial.subject {
             Subject::Ordinary(design) => design.to_string().into(),
             Subject::Strategy(_) | Subject::Variant(..) | Subject::Library { .. } => {
                 self.short_label()
@@ -91,7 +94,7 @@ impl Row {
 
     /// Adds the booking mode to `label`, unless it is the default.
     pub(crate) fn with_booking(&self, label: Text) -> Text {
-        match self.trial.booking {
+        match self.trial.booking() {
             Booking::Async => text!("row-async", row = label),
             Booking::Sync => label,
         }
@@ -99,7 +102,7 @@ impl Row {
 
     /// Names the row's fault and its injection point, if it has a fault.
     pub(crate) fn fault_label(&self) -> Option<Text> {
-        let recorded = self.trial.fault.as_deref()?;
+        let recorded = self.trial.fault()?;
         Some(match self.scenario_id() {
             Some(id) => text!(
                 "fault-at-point",

@@ -77,7 +77,7 @@ impl Run {
     pub(crate) fn sustains(&self, load: &Row) -> bool {
         let mut rows = self.rows_without_faults();
         let main = rows.find(|it| it.has_setting_of(load) && it.figure(THROUGHPUT).is_some());
-        main.is_none_or(|row| row.figure(THROUGHPUT) > load.trial.rate)
+        main.is_none_or(|row| row.figure(THROUGHPUT) > load.trial.load.rate)
             && load.figure(steady::SERVED) >= Some(SERVED_PERCENT_MIN)
     }
 

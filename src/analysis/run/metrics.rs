@@ -81,7 +81,7 @@ fn sample(part: &Part) -> Option<f64> {
 
 /// Returns whether the load of `trial` can measure `metric`.
 fn is_meaningful(metric: &Metric, trial: &Trial) -> bool {
-    match trial.workload() {
+    match trial.workload {
         Workload::Steady => return steady::measures(metric),
         Workload::Crash => return metric.name == outage::OUTAGE,
         _ => {}
@@ -90,7 +90,7 @@ fn is_meaningful(metric: &Metric, trial: &Trial) -> bool {
     if trial.has_checkout() && metric.name == THROUGHPUT {
         return false;
     }
-    match trial.rate {
+    match trial.load.rate {
         // Under open-loop load, throughput only reflects the arrival rate.
         Some(_) => metric.name != THROUGHPUT,
         // Under closed-loop load, coordinated omission would hide stalls from the latencies.

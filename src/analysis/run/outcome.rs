@@ -8,7 +8,7 @@ use super::row::Row;
 /// Derives the outcome from all rows of a run. A violation counts even if the run is invalid.
 pub(crate) fn outcome_of(rows: &[Row]) -> Outcome {
     let (faults, sales): (Vec<&Row>, Vec<&Row>) =
-        rows.iter().partition(|row| row.trial.fault.is_some());
+        rows.iter().partition(|row| row.trial.fault().is_some());
     let worst = sales
         .iter()
         .filter(|row| !row.is_control())

@@ -110,8 +110,7 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
         report.faults,
     ];
     let rows = groups.into_iter().flatten().chain(a_a_run);
-    let rows: Result<Vec<_>, _> = rows.map(|row| row.restore(is_remote, omitted)).collect();
-    let mut rows = rows.map_err(io::Error::other)?;
+    let mut rows: Vec<_> = rows.map(|row| row.restore(is_remote, omitted)).collect();
 
     // A report can lack the rates of each block, and then only its intervals can show a
     // difference. They must not if the A/A check did not pass.

@@ -187,9 +187,10 @@ impl Run {
     /// A refusal joins no batch, so the rows of all batch sizes measure the same rate.
     fn refusals(&self, row: &Row) -> Option<Rate> {
         let refuses_alike = |other: &&Row| {
-            let [own, other] = [&row.trial, &other.trial]
-                .map(|it| (&it.strategy, it.variant, &it.guard, it.booking, it.is_twin));
-            own == other
+            let (own, other) = (&row.trial, &other.trial);
+            own.subject.has_mechanism_of(&other.subject)
+                && own.booking() == other.booking()
+                && own.is_twin == other.is_twin
         };
         let alike = self.rows_at(Condition::of(row)).filter(refuses_alike);
         let samples: Vec<_> = alike.filter_map(|it| Some(it.refusals()?.value)).collect();
@@ -211,6 +212,6 @@ impl Run {
 /// Returns whether an ordinary transaction had a client for each of its connections.
 fn fills_pools(row: &Row) -> bool {
     row.trial.transactions() == Transactions::Ordinary
-        && usize::from(row.trial.crowd) >= row.processes * CONNECTIONS_MAX
+        && usize::from(row.trial.load.crowd) >= row.processes * CONNECTIONS_MAX
         && !row.is_client_bound()
 }

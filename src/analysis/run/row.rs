@@ -96,7 +96,7 @@ pub struct Row {
 impl Row {
     /// Returns the row's strategy.
     pub fn kind(&self) -> StrategyKind {
-        self.trial.kind()
+        self.trial.strategy()
     }
 
     /// Returns the names of the servers that the strategy needs in addition to the database.
@@ -134,7 +134,7 @@ impl Row {
             }
         }
 
-        rows.sort_by_key(|row| (row.trial.fault.clone(), row.kind().spec().rank));
+        rows.sort_by_key(|row| (row.trial.fault().map(String::from), row.kind().spec().rank));
         Ok(rows)
     }
 
@@ -142,13 +142,13 @@ impl Row {
     fn new(name: String, mut journals: Vec<StoredJournal>) -> Self {
         journals.sort_by_cached_key(|journal| {
             (
-                journal.trial.workload().is_slice(),
+                journal.trial.workload.is_slice(),
                 journal.history().is_refusal_slice(),
             )
         });
         let all: Vec<_> = journals.iter().map(StoredJournal::history).collect();
         let (trials, slices) =
-            all.split_at(all.partition_point(|history| !history.trial.workload().is_slice()));
+            all.split_at(all.partition_point(|history| !history.trial.workload.is_slice()));
         let order_slices = slices.partition_point(|history| !history.is_refusal_slice());
         let histories = if trials.is_empty() {
             &slices[..order_slices.max(1)]
@@ -196,7 +196,7 @@ impl Row {
             sold_out_in: valid().filter(|history| history.is_sold_out()).count(),
             void: histories.len() - valid().count(),
             retries: retried.len(),
-            product: first.trial.database.into(),
+            product: first.trial.conditions.database.into(),
             group: Group::default(),
             slices: order_slices,
             is_disturbed: all.iter().any(History::is_void),
@@ -247,10 +247,10 @@ impl Row {
     /// Returns whether orders share transactions. Runs without slices may predate the queue, which
     /// batches whatever `batch_max` is.
     pub fn is_batched(&self) -> bool {
-        let has_queue = self.slices > 0 || self.trial.workload().is_own_sale();
-        self.trial.batch_max > 1
+        let has_queue = self.slices > 0 || self.trial.workload.is_own_sale();
+        self.trial.batch_max() > 1
             || self.trial.is_ordinary_batch()
-            || (self.trial.booking == Booking::Async && has_queue)
+            || (self.trial.booking() == Booking::Async && has_queue)
     }
 
     /// Returns the highest sustainable orders per second, if this row is a capacity ramp.
@@ -284,30 +284,25 @@ impl Row {
     }
 
     pub fn has_guard(&self, guard: Guard) -> bool {
-        self.trial.guard == guard.to_string()
+        self.trial.has_guard(guard)
     }
 
     pub(crate) fn has_configuration_of(&self, other: &Self) -> bool {
-        let [own, other] = [self, other].map(|Self { trial, .. }| {
-            (
-                &trial.strategy,
-                trial.variant,
-                &trial.guard,
-                trial.batch_max.max(1),
-                trial.booking,
-            )
-        });
-        own == other
+        let (own, other) = (&self.trial, &other.trial);
+        own.subject.has_mechanism_of(&other.subject)
+            && own.batch_max().max(1) == other.batch_max().max(1)
+            && own.booking() == other.booking()
     }
 
     /// Returns whether both have the same configuration and the same value of a varied parameter.
     pub(crate) fn has_setting_of(&self, other: &Self) -> bool {
-        self.has_configuration_of(other) && self.trial.varied == other.trial.varied
+        self.has_configuration_of(other)
+            && self.trial.conditions.varied == other.trial.conditions.varied
     }
 
     /// Returns whether the strategy is `no-lock`, which is expected to oversell.
     pub(crate) fn is_control(&self) -> bool {
-        self.trial.strategy == CONTROL
+        self.trial.strategy() == CONTROL
     }
 
     /// Returns whether the row is neither the control nor the A/A run.

@@ -29,7 +29,7 @@ impl Run {
             .chain(steps.filter(|step| step.has_setting_of(row)))
             .filter_map(|step| Some((step, step.intake()?)))
             .collect();
-        steps.sort_by_key(|(step, _)| step.trial.crowd);
+        steps.sort_by_key(|(step, _)| step.trial.load.crowd);
 
         let fastest = |steps: &[(&'a Row, Value)]| {
             steps
@@ -54,14 +54,14 @@ impl Row {
     /// clients could not raise the rate.
     pub(crate) fn is_serial(&self) -> bool {
         let is_spread = self.kind() == StrategyKind::DbBuckets
-            || self.trial.skus > 1
+            || self.trial.load.skus > 1
             || self.trial.trusts_redis();
         let clients_min = if self.slices > 0 {
             SLICE_CLIENTS_MIN
         } else {
             2
         };
-        let lacks_clients = (1..clients_min).contains(&self.trial.crowd);
+        let lacks_clients = (1..clients_min).contains(&self.trial.load.crowd);
         !self.is_batched() && !is_spread && !lacks_clients && !self.is_client_bound()
     }
 }

@@ -93,7 +93,7 @@ impl Run {
 
     /// Returns the configuration that ran twice under `condition`, and its repeat.
     pub(crate) fn a_a_run(&self, condition: Condition) -> Option<(&Row, &Row)> {
-        let is_repeat = |row: &&Row| row.trial.is_twin && row.trial.subject().is_library();
+        let is_repeat = |row: &&Row| row.trial.is_twin && row.trial.subject.is_library();
         if let Some(repeat) = self.loads().iter().find(is_repeat) {
             let mut libraries = self.libraries().into_iter();
             return Some((libraries.find(|it| it.has_setting_of(repeat))?, repeat));

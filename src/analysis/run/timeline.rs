@@ -71,7 +71,7 @@ impl Builder<'_> {
     }
 
     fn add_leases(&mut self) {
-        let is_fenced = self.history.trial.guard == Guard::Fence.to_string();
+        let is_fenced = self.history.trial.guard() == Guard::Fence;
         let mut rival = None;
         for Event(at, by, kind) in self.history.events {
             let EventKind::Lock(lock) = kind else {
@@ -172,7 +172,7 @@ impl Builder<'_> {
 
     fn add_fault(&mut self) {
         let Range { start, end } = self.fault_ns;
-        if self.history.trial.kind().has_lock()
+        if self.history.trial.strategy().has_lock()
             && POINTS_AFTER_READ.contains(&self.scenario.point)
             && let Some((_, write)) = self.history.writes().next()
         {

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use flashlock_analysis::plan::NamedLock;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::Design;
 
 /// Each lock has processes of its own, which all stay up until the end of the run.
 const LOCKS_MAX: usize = 20;
@@ -53,7 +53,7 @@ fn check_label(label: &str) -> Result<(), String> {
              {LABEL_CHARS_MAX} letters, digits, hyphens, underscores and dots"
         ));
     }
-    let is_design = Variant::ordinary().any(|design| design.to_string() == label);
+    let is_design = Design::all().any(|design| design.to_string() == label);
     if is_design || label.parse::<StrategyKind>().is_ok() {
         return Err(format!(
             "{label} names one of flashlock's own rows: choose another label, such as my-{label}"

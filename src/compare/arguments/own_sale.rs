@@ -6,7 +6,7 @@ use flashlock_analysis::plan::{OwnSale, Plan, Servers};
 use flashlock_analysis::requirements::{COUNT_MAX, Requirements};
 use flashlock_lab::server::Product;
 use flashlock_service::domain::activity::{DEFAULT_BATCH_MAX, Guard};
-use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, Conditions, Variant};
+use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, Design, RunConditions};
 use flashlock_trial::spike::SALE_LIMIT;
 
 /// Makes `plan` run the sale that `file` describes.
@@ -70,12 +70,12 @@ fn configure(plan: &mut Plan, requirements: &Requirements, source: String) -> Re
 
 fn choose_ordinary(plan: &mut Plan, requirements: &Requirements) -> Result<(), String> {
     if !plan.named.ordinary {
-        let designs = requirements.is_ordinary().then(Variant::candidates);
+        let designs = requirements.is_ordinary().then(Design::candidates);
         plan.ordinary = designs.into_iter().flatten().collect();
         plan.ordinary
             .retain(|design| !design.needs_redis() || requirements.operates("redis"));
         plan.ordinary
-            .retain(|design| *design != Variant::Batch || requirements.batching != Some(false));
+            .retain(|design| *design != Design::BATCH || requirements.batching != Some(false));
         plan.named.ordinary = requirements.is_ordinary();
     }
     if plan.ordinary.is_empty() == requirements.is_ordinary() {
@@ -87,9 +87,9 @@ fn choose_ordinary(plan: &mut Plan, requirements: &Requirements) -> Result<(), S
     Ok(())
 }
 
-fn conditions(plan: &Plan, requirements: &Requirements) -> Result<Conditions, String> {
+fn conditions(plan: &Plan, requirements: &Requirements) -> Result<RunConditions, String> {
     let flags = plan.conditions;
-    let mut conditions = Conditions {
+    let mut conditions = RunConditions {
         processes: agree("processes", flags.processes, requirements.processes)?,
         skus: agree("skus", flags.skus, requirements.skus)?,
         ..flags

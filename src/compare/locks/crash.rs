@@ -190,7 +190,7 @@ impl Crash<'_> {
             give_up: GiveUp::AfterResponse(deadline),
         };
         let sale = record.sale();
-        let others = (0..record.trial.stock).map(|number| format!("u{number}"));
+        let others = (0..record.trial.load.stock).map(|number| format!("u{number}"));
         for user in [holder].into_iter().chain(others) {
             let purchase = Purchase::by(&user);
             let last = retry.run(|_| survivor.attempt(&sale, 0, &purchase)).await;
@@ -202,7 +202,7 @@ impl Crash<'_> {
 }
 
 fn lock_stock(record: &Record) -> String {
-    let table = match record.trial.kind() {
+    let table = match record.trial.strategy() {
         StrategyKind::DbBuckets => "stock_bucket",
         _ => "activity_sku",
     };

@@ -5,7 +5,10 @@ use std::cmp::Reverse;
 use flashlock_analysis::plan::Profile;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Feature, Server, StrategyKind};
-use flashlock_trial::plan::{Parameter, Trial, Variant};
+use flashlock_trial::plan::{
+    Conditions, Configuration, Design, Load, Parameter, Subject, Trial, Variant,
+};
+use strum::IntoEnumIterator;
 
 use super::{Planner, seed_of, shuffled};
 
@@ -34,7 +37,7 @@ impl Planner {
         if let Some(vary) = &self.plan.vary {
             let swept: Vec<_> = trials
                 .iter()
-                .filter(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout())
+                .filter(|trial| trial.strategy() != StrategyKind::NoLock && !trial.has_checkout())
                 .flat_map(|trial| vary.sweep(trial))
                 .collect();
             trials.extend(swept);
@@ -72,11 +75,16 @@ impl Planner {
                 }
                 for guard in self.guards_of(strategy, block) {
                     trials.push(Trial {
-                        strategy: strategy.to_string(),
-                        guard: guard.to_string(),
-                        booking,
-                        batch_max,
-                        stock,
+                        subject: Subject::Strategy(Configuration {
+                            guard,
+                            booking,
+                            batch_max,
+                            ..Configuration::plain(strategy)
+                        }),
+                        load: Load {
+                            stock,
+                            ..self.template(block).load
+                        },
                         ..self.template(block)
                     });
                 }
@@ -112,18 +120,21 @@ impl Planner {
             let base = self
                 .configurations(variant.strategy(), block)
                 .into_iter()
-                .max_by_key(|trial| (trial.guard_strength(), Reverse(trial.batch_max)))?;
+                .max_by_key(|trial| (trial.guard_strength(), Reverse(trial.batch_max())))?;
             Some(Trial {
-                variant: Some(variant),
-                skus: if variant.has_several_skus() {
-                    SEVERAL_SKUS
-                } else {
-                    1
+                subject: Subject::Variant(base.configuration(), variant),
+                load: Load {
+                    skus: if variant.has_several_skus() {
+                        SEVERAL_SKUS
+                    } else {
+                        1
+                    },
+                    ..base.load
                 },
                 ..base
             })
         };
-        Variant::of_strategies()
+        Variant::iter()
             .filter(|variant| self.includes(*variant))
             .filter_map(trial)
             .collect()
@@ -147,18 +158,15 @@ impl Planner {
     }
 
     /// Returns the sell-out trials of `design` in a block, including those of a sweep.
-    pub(super) fn ordinary_trials(&self, design: Variant, block: u16) -> Vec<Trial> {
+    pub(super) fn ordinary_trials(&self, design: Design, block: u16) -> Vec<Trial> {
         let trial = self.ordinary_trial(design, block);
         let swept = self.plan.vary.iter().flat_map(|vary| vary.sweep(&trial));
         swept.chain([trial.clone()]).collect()
     }
 
-    pub(super) fn ordinary_trial(&self, design: Variant, block: u16) -> Trial {
+    pub(super) fn ordinary_trial(&self, design: Design, block: u16) -> Trial {
         Trial {
-            strategy: design.strategy().to_string(),
-            variant: Some(design),
-            guard: Guard::None.to_string(),
-            batch_max: 1,
+            subject: Subject::Ordinary(design),
             ..self.template(block)
         }
     }
@@ -175,29 +183,35 @@ impl Planner {
             .into_iter()
             .filter(|strategy| *strategy != StrategyKind::NoLock);
         let is_sync = |trial: &Trial| {
-            trial.booking == Booking::Sync || !self.plan.booking.contains(&Booking::Sync)
+            trial.booking() == Booking::Sync || !self.plan.booking.contains(&Booking::Sync)
         };
         let trials: Vec<_> = subjects
             .filter_map(|strategy| {
                 self.configurations(strategy, block)
                     .into_iter()
                     .filter(is_sync)
-                    .max_by_key(|trial| (trial.guard_strength(), trial.batch_max))
+                    .max_by_key(|trial| (trial.guard_strength(), trial.batch_max()))
             })
             .collect();
         shuffled(trials, self.plan.seed, block)
     }
 
     /// Returns the fields that all trials of a block share.
-    fn template(&self, block: u16) -> Trial {
+    pub(super) fn template(&self, block: u16) -> Trial {
         Trial {
+            load: Load {
+                stock: self.plan.stock,
+                skus: 1,
+                crowd: self.plan.crowd,
+                rate: self.plan.rate,
+                arrivals: self.plan.arrivals,
+                ..Load::default()
+            },
+            conditions: Conditions {
+                database: self.plan.database.family(),
+                ..Conditions::default()
+            },
             block,
-            database: self.plan.database.family(),
-            stock: self.plan.stock,
-            skus: 1,
-            crowd: self.plan.crowd,
-            rate: self.plan.rate,
-            arrivals: self.plan.arrivals,
             seed: seed_of(self.plan.seed, block),
             ..Trial::default()
         }
@@ -211,7 +225,7 @@ impl Planner {
     /// Returns whether `trial` is an unguarded lock that also runs with a guard. It shows the cost
     /// of the guard, and is never recommended.
     pub(super) fn is_secondary(&self, trial: &Trial) -> bool {
-        trial.kind().has_lock()
+        trial.strategy().has_lock()
             && trial.has_guard(Guard::None)
             && self.plan.guards.iter().any(|guard| *guard != Guard::None)
     }

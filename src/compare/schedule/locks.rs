@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Subject, Trial, UNLIMITED_STOCK, Variant, Workload};
+use flashlock_trial::plan::{Subject, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 
 use super::{Planner, shuffled};
@@ -29,7 +29,7 @@ pub(crate) struct LockTable {
 impl LockTable {
     /// Returns a slice for each of `rows`, in random order.
     pub(crate) fn long_slices(&self, mut rows: Vec<Trial>, block: u16) -> Vec<Trial> {
-        let first = rows.iter().find(|row| row.subject().is_library());
+        let first = rows.iter().find(|row| row.subject.is_library());
         let repeat = first.filter(|_| self.repeats_first);
         rows.extend(repeat.cloned().map(|row| Trial {
             is_twin: true,
@@ -37,9 +37,9 @@ impl LockTable {
         }));
         for row in &mut rows {
             row.block = block;
-            row.stock = UNLIMITED_STOCK;
-            row.lasts_ms = Some(LONG_SLICE_MS);
-            row.load_percent = Workload::LongSlice.load_percent();
+            row.load.stock = UNLIMITED_STOCK;
+            row.load.lasts_ms = Some(LONG_SLICE_MS);
+            row.workload = Workload::LongSlice;
         }
         shuffled(rows, self.seed, block)
     }
@@ -69,8 +69,11 @@ impl Planner {
             return Vec::new();
         }
         let libraries = self.plan.locks.iter().map(|lock| Trial {
-            guard: Subject::library_guard(&lock.label, lock.backend),
-            ..self.ordinary_trial(Variant::Library, 0)
+            subject: Subject::Library {
+                label: lock.label.clone(),
+                backend: lock.backend,
+            },
+            ..self.template(0)
         });
         let designs = self.plan.ordinary.iter();
         let designs = designs.map(|design| self.ordinary_trial(*design, 0));
@@ -92,12 +95,12 @@ mod tests {
         assert!(planner.slices(0).is_empty() && planner.spikes().is_empty());
 
         let mut slices = planner.lock_table().long_slices(planner.lock_rows(), 0);
-        assert!(slices.iter().all(|slice| slice.rtt_ms == 1.0));
+        assert!(slices.iter().all(|slice| slice.conditions.rtt_ms == 1.0));
         slices.sort_by_key(Trial::name);
         let rows = Vec::from_iter(
             slices
                 .iter()
-                .map(|it| format!("{} {}", it.name(), it.crowd)),
+                .map(|it| format!("{} {}", it.name(), it.load.crowd)),
         );
         let expected = [
             "a 64",

@@ -12,7 +12,8 @@ use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::open_files;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
 use flashlock_trial::plan::{
-    CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Front, Parameter, Transactions, Trial, UNLIMITED_STOCK,
+    CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Front, Load, Parameter, Transactions, Trial,
+    UNLIMITED_STOCK, Workload,
 };
 use flashlock_trial::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
 
@@ -129,10 +130,10 @@ impl Planner {
         }
         let mut slices = self.slices(0);
         slices.retain(|trial| {
-            trial.subject().is_main()
+            trial.subject.is_main()
                 && !trial.is_twin
                 && !self.is_secondary(trial)
-                && trial.varied.is_some() == self.plan.adds_cross_zone_rows()
+                && trial.conditions.varied.is_some() == self.plan.adds_cross_zone_rows()
         });
         // A strategy's batch sizes share one rate of refusals, so they can take turns.
         if self.plan.is_selective() && block > 0 {
@@ -140,8 +141,8 @@ impl Planner {
             let turn = sizes[usize::from(block) % sizes.len()];
             slices.retain(|it| {
                 it.transactions() == Transactions::Ordinary
-                    || it.booking == Booking::Async
-                    || it.batch_max == turn
+                    || it.booking() == Booking::Async
+                    || it.batch_max() == turn
             });
         }
         self.to_slices(slices, block)
@@ -151,11 +152,14 @@ impl Planner {
     fn delayed(&self, slices: &[Trial], rtt_ms: f64) -> Vec<Trial> {
         slices
             .iter()
-            .filter(|trial| trial.subject().is_main())
+            .filter(|trial| trial.subject.is_main())
             .filter(|trial| self.plan.adds_cross_zone_rows() && !self.is_secondary(trial))
             .map(|trial| Trial {
-                rtt_ms,
-                varied: Some((Parameter::RttMs.to_string(), rtt_ms)),
+                conditions: Conditions {
+                    rtt_ms,
+                    varied: Some((Parameter::RttMs, rtt_ms)),
+                    ..trial.conditions
+                },
                 ..trial.clone()
             })
             .collect()
@@ -163,12 +167,13 @@ impl Planner {
 
     /// Returns the slices of a block in random order, for those of `trials` that have one in it.
     pub(super) fn to_slices(&self, mut trials: Vec<Trial>, block: u16) -> Vec<Trial> {
-        trials.retain(|trial| trial.kind() != StrategyKind::NoLock && !trial.has_checkout());
+        trials.retain(|trial| trial.strategy() != StrategyKind::NoLock && !trial.has_checkout());
         trials.retain(|trial| block.is_multiple_of(self.blocks_per_slice(trial)));
         for trial in &mut trials {
             trial.block = block;
-            trial.stock = UNLIMITED_STOCK;
-            trial.lasts_ms = Some(if trial.is_ordinary_batch() {
+            trial.workload = Workload::Slice;
+            trial.load.stock = UNLIMITED_STOCK;
+            trial.load.lasts_ms = Some(if trial.is_ordinary_batch() {
                 BATCH_SLICE_MS
             } else {
                 SLICE_MS
@@ -179,7 +184,7 @@ impl Planner {
 
     /// Returns in one of how many blocks `trial` has a slice.
     fn blocks_per_slice(&self, trial: &Trial) -> u16 {
-        if self.is_secondary(trial) || self.repeats_async(trial.booking, trial.batch_max) {
+        if self.is_secondary(trial) || self.repeats_async(trial.booking(), trial.batch_max()) {
             SECONDARY_EVERY
         } else {
             1
@@ -192,12 +197,12 @@ impl Planner {
     /// baseline or nothing is batched, that time is better spent on more blocks, once it has enough
     /// for a ranking.
     fn skips(&self, trial: &Trial, block: u16) -> bool {
-        let is_slow = trial.kind().has_lock()
-            && trial.kind() != self.plan.subjects()[0]
-            && trial.batch_max == 1
+        let is_slow = trial.strategy().has_lock()
+            && trial.strategy() != self.plan.subjects()[0]
+            && trial.batch_max() == 1
             && self.plan.batch_max.len() > 1
             && usize::from(block) >= RANKED_BLOCKS_MIN;
-        (is_slow || trial.variant.is_some())
+        (is_slow || !trial.subject.is_strategy())
             && self.plan.blocks >= MANY_BLOCKS
             && !block.is_multiple_of(2)
     }
@@ -205,7 +210,7 @@ impl Planner {
 
 /// Gives `slice` a stock that is sold before the clock starts. `stock` is that of the sell-out trials.
 fn refusal(slice: Trial, stock: u32) -> Trial {
-    let mut duration = Duration::from_millis(slice.lasts_ms.unwrap_or_default());
+    let mut duration = Duration::from_millis(slice.load.lasts_ms.unwrap_or_default());
     let mut units = if slice.block == 0 {
         COUNTED_STOCK.min(stock)
     } else {
@@ -221,14 +226,17 @@ fn refusal(slice: Trial, stock: u32) -> Trial {
             .front()
             .is_some_and(|it| it.facts().losers_need_connection)
     {
-        slice.crowd
+        slice.load.crowd
     } else {
-        slice.crowd.saturating_mul(CLIENTS_FACTOR)
+        slice.load.crowd.saturating_mul(CLIENTS_FACTOR)
     };
     Trial {
-        crowd: usize::from(clients).min(open_files::requests_max()) as u16,
-        stock: units.max(slice.skus.into()),
-        lasts_ms: Some(duration.as_millis() as u64),
+        load: Load {
+            crowd: usize::from(clients).min(open_files::requests_max()) as u16,
+            stock: units.max(slice.load.skus.into()),
+            lasts_ms: Some(duration.as_millis() as u64),
+            ..slice.load
+        },
         ..slice
     }
 }

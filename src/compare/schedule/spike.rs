@@ -5,7 +5,7 @@ use std::time::Duration;
 use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::plan::{
-    Arrivals, CROSS_ZONE_RTT_MS, Front, Parameter, Purpose, Trial, Workload,
+    Arrivals, CROSS_ZONE_RTT_MS, Front, Load, Parameter, Purpose, Trial, Workload,
 };
 use flashlock_trial::queueing::{ARRIVALS_S, Demand};
 
@@ -35,10 +35,13 @@ impl Spike {
     /// Returns the sale that checks `design` in the map's cell for `demand`.
     pub(crate) fn map_check(&self, design: &Trial, demand: Demand) -> Trial {
         Trial {
+            workload: Workload::Sale(Purpose::MapCheck),
+            load: Load {
+                stock: demand.units as u32,
+                rate: Some(demand.buyers_per_s),
+                ..spike_sale(design, self.adds_delay).load
+            },
             block: 0,
-            stock: demand.units as u32,
-            rate: Some(demand.buyers_per_s),
-            load_percent: Workload::Sale(Purpose::MapCheck).load_percent(),
             ..spike_sale(design, self.adds_delay)
         }
     }
@@ -103,30 +106,34 @@ impl Planner {
 }
 
 fn spike_sale(finalist: &Trial, adds_delay: bool) -> Trial {
-    let stock = finalist.stock.min(STOCK_MAX);
+    let stock = finalist.load.stock.min(STOCK_MAX);
     let mut trial = Trial {
-        stock,
-        skus: finalist.skus.min(stock as u16),
-        rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
-        arrivals: Arrivals::Poisson,
-        lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
-        load_percent: Workload::Sale(Purpose::Spike).load_percent(),
+        workload: Workload::Sale(Purpose::Spike),
+        load: Load {
+            stock,
+            skus: finalist.load.skus.min(stock as u16),
+            rate: Some(f64::from(stock * BUYERS_PER_UNIT) / ARRIVALS_S),
+            arrivals: Arrivals::Poisson,
+            lasts_ms: Some((ARRIVALS_S * 1e3) as u64),
+            ..finalist.load
+        },
         ..finalist.clone()
     };
     if adds_delay {
-        trial.rtt_ms = CROSS_ZONE_RTT_MS;
-        trial.varied = Some((Parameter::RttMs.to_string(), CROSS_ZONE_RTT_MS));
+        trial.conditions.rtt_ms = CROSS_ZONE_RTT_MS;
+        trial.conditions.varied = Some((Parameter::RttMs, CROSS_ZONE_RTT_MS));
     }
     trial
 }
 
 fn is_finalist(trial: &Trial) -> bool {
-    match trial.variant {
+    match trial.design() {
         Some(design) => design.is_recipe() && trial.front() != Some(Front::None),
         None => {
-            STRATEGIES.contains(&trial.kind())
-                && trial.batch_max == DEFAULT_BATCH_MAX
-                && trial.booking == Booking::Sync
+            trial.subject.is_strategy()
+                && STRATEGIES.contains(&trial.strategy())
+                && trial.batch_max() == DEFAULT_BATCH_MAX
+                && trial.booking() == Booking::Sync
                 && !trial.is_twin
         }
     }

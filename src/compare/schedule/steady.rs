@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::plan::{
-    Arrivals, Parameter, Subject, Trial, UNLIMITED_STOCK, Variant, Workload,
+    Arrivals, Design, Parameter, Subject, Trial, UNLIMITED_STOCK, Workload,
 };
 
 use super::{Planner, seed_of, shuffled};
@@ -42,11 +42,11 @@ impl SteadyLoad {
         for row in &mut rows {
             row.block = block;
             row.seed = seed;
-            row.stock = UNLIMITED_STOCK;
-            row.rate = Some(rate);
-            row.arrivals = Arrivals::Poisson;
-            row.lasts_ms = Some((STEADY_BUYERS as f64 / rate * 1e3) as u64);
-            row.load_percent = Workload::Steady.load_percent();
+            row.load.stock = UNLIMITED_STOCK;
+            row.load.rate = Some(rate);
+            row.load.arrivals = Arrivals::Poisson;
+            row.load.lasts_ms = Some((STEADY_BUYERS as f64 / rate * 1e3) as u64);
+            row.workload = Workload::Steady;
         }
         shuffled(rows, self.seed, block)
     }
@@ -131,24 +131,25 @@ impl Planner {
 
     /// Selects the rows that were named, or else the distributed locks and their usual alternatives.
     fn selected_rows(&self) -> Vec<Trial> {
-        let is_selected = |slice: &Trial| match slice.subject() {
+        let is_selected = |slice: &Trial| match slice.subject {
             Subject::Strategy(_) => {
-                let is_usual = slice.kind().has_lock()
+                let is_usual = slice.strategy().has_lock()
                     || [StrategyKind::DbConditionalUpdate, StrategyKind::RedisLua]
-                        .contains(&slice.kind());
+                        .contains(&slice.strategy());
                 (is_usual || self.plan.named.strategies)
                     && !slice.is_batched()
                     && !self.is_secondary(slice)
             }
             Subject::Ordinary(design) => {
                 self.plan.named.ordinary
-                    || [Variant::UpdateLast, Variant::RedisLock].contains(&design)
+                    || [Design::UPDATE_LAST, Design::REDIS_LOCK].contains(&design)
             }
             Subject::Variant(..) | Subject::Library { .. } => false,
         };
         let mut slices = self.slices(0);
         slices.retain(|slice| {
-            let is_summarized = slice.varied.is_some() == self.plan.adds_cross_zone_rows();
+            let is_summarized =
+                slice.conditions.varied.is_some() == self.plan.adds_cross_zone_rows();
             is_summarized && !slice.is_twin && is_selected(slice)
         });
         slices

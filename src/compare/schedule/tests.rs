@@ -3,6 +3,8 @@
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::plan::Variant;
 
+use strum::IntoEnumIterator;
+
 use super::*;
 use crate::arguments::tests::plan;
 
@@ -19,7 +21,7 @@ fn the_aa_run_repeats_the_baseline() {
     assert_eq!(repeat.name(), "redis-set-nx + fence (again)");
     assert_eq!(trials.len(), 4, "the control is included");
     assert!(
-        trials.iter().any(|trial| trial.name() == CONTROL),
+        trials.iter().any(|trial| trial.name() == "no-lock"),
         "the control has no guard"
     );
 }
@@ -76,7 +78,7 @@ fn variants_follow_the_profile_the_strategies_and_the_sweep() {
     assert!(variants("--profile=standard --strategies=db-version").is_empty());
     assert_eq!(
         variants("--profile=standard").len(),
-        Variant::of_strategies().count()
+        Variant::iter().count()
     );
     assert_eq!(
         variants("--vary=skus=1,4"),
@@ -101,10 +103,14 @@ fn loads_that_slices_cannot_measure_sell_out_in_every_block() {
 fn conditions_combine_with_each_other_and_with_a_sweep() {
     let planner = planner("--rtt-ms 2 --processes 3 --skus 4 --vary hold_ms=5");
     let trials = [planner.sell_outs(0), planner.slices(0), planner.defaults()].concat();
-    assert!(trials.iter().any(|trial| trial.hold_ms == 5.0));
+    assert!(trials.iter().any(|trial| trial.conditions.hold_ms == 5.0));
     for trial in trials {
         assert_eq!(
-            (trial.rtt_ms, trial.processes, trial.skus),
+            (
+                trial.conditions.rtt_ms,
+                trial.conditions.processes,
+                trial.load.skus
+            ),
             (2.0, Some(3), 4)
         );
     }
@@ -122,7 +128,7 @@ fn only_a_run_without_conditions_adds_delayed_rows() {
         ("--target http://127.0.0.1:1", false),
     ] {
         let slices = planner(arguments).slices(0);
-        let has_delay = slices.iter().any(|trial| trial.rtt_ms > 0.0);
+        let has_delay = slices.iter().any(|trial| trial.conditions.rtt_ms > 0.0);
         assert_eq!(has_delay, is_added, "{arguments}");
     }
 }
@@ -157,10 +163,13 @@ fn every_batched_design_has_the_same_clients() {
         ("--vary crowd=8", &[8, 256]),
     ] {
         let mut slices = planner(arguments).slices(0);
-        slices.retain(|it| it.is_batched() && it.rtt_ms == 0.0);
-        slices.sort_by_key(|it| it.crowd);
-        slices.dedup_by_key(|it| it.crowd);
-        assert_eq!(Vec::from_iter(slices.iter().map(|it| it.crowd)), clients);
+        slices.retain(|it| it.is_batched() && it.conditions.rtt_ms == 0.0);
+        slices.sort_by_key(|it| it.load.crowd);
+        slices.dedup_by_key(|it| it.load.crowd);
+        assert_eq!(
+            Vec::from_iter(slices.iter().map(|it| it.load.crowd)),
+            clients
+        );
     }
 }
 
@@ -185,7 +194,7 @@ fn the_spike_runs_only_finalists_that_have_a_rival() {
     }
     for trial in planner("").spikes() {
         assert_eq!(
-            (trial.stock, trial.buyers(), trial.rtt_ms),
+            (trial.load.stock, trial.buyers(), trial.conditions.rtt_ms),
             (100, Some(5000), 1.0)
         );
     }
@@ -195,12 +204,12 @@ fn the_spike_runs_only_finalists_that_have_a_rival() {
 fn only_the_control_has_concurrent_clients_at_a_fixed_rate() {
     for (arguments, clients) in [("--rate 60", 64), ("--rate 0.1 --crowd 1", 16)] {
         let trials = planner(arguments).sell_outs(0).into_iter();
-        let (controls, others): (Vec<_>, Vec<_>) = trials.partition(|it| it.strategy == CONTROL);
+        let (controls, others): (Vec<_>, Vec<_>) = trials.partition(|it| it.strategy() == CONTROL);
         assert!(!controls.is_empty());
         for control in controls {
-            assert_eq!((control.rate, control.crowd), (None, clients));
+            assert_eq!((control.load.rate, control.load.crowd), (None, clients));
         }
-        assert!(others.iter().all(|trial| trial.rate.is_some()));
+        assert!(others.iter().all(|trial| trial.load.rate.is_some()));
     }
 }
 
@@ -209,7 +218,7 @@ fn a_target_gets_no_trial_that_pays_or_is_meant_to_oversell() {
     let planner = planner("--profile standard --target http://127.0.0.1:1");
     assert!(planner.flows().is_empty());
     for trial in [planner.sell_outs(0), planner.slices(0)].concat() {
-        assert!(trial.strategy != CONTROL && !trial.has_checkout());
-        assert!(!trial.kind().has_lock() || trial.has_guard(Guard::Fence));
+        assert!(trial.strategy() != CONTROL && !trial.has_checkout());
+        assert!(!trial.strategy().has_lock() || trial.has_guard(Guard::Fence));
     }
 }

@@ -2,7 +2,7 @@
 
 use flashlock_analysis::plan::{PROCESSES, Profile};
 use flashlock_service::domain::activity::Guard;
-use flashlock_trial::plan::{CONTROL, Parameter, Transactions, Trial};
+use flashlock_trial::plan::{CONTROL, Load, Parameter, Purpose, Transactions, Trial, Workload};
 
 use super::Planner;
 
@@ -35,9 +35,9 @@ impl Planner {
     pub(super) fn with_batch_clients(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
         for trial in trials
             .iter_mut()
-            .filter(|it| it.is_batched() && it.strategy != CONTROL)
+            .filter(|it| it.is_batched() && it.strategy() != CONTROL)
         {
-            trial.crowd = self.batch_clients(trial);
+            trial.load.crowd = self.batch_clients(trial);
         }
         trials
     }
@@ -45,35 +45,36 @@ impl Planner {
     /// A sweep over the clients keeps its values, and somebody's deployment gets no more load than they asked for.
     fn batch_clients(&self, trial: &Trial) -> u16 {
         if self.plan.target.is_some()
-            || (trial.varied.is_some() && self.plan.sets(Parameter::Crowd))
+            || (trial.conditions.varied.is_some() && self.plan.sets(Parameter::Crowd))
         {
-            return trial.crowd;
+            return trial.load.crowd;
         }
         let processes = trial
+            .conditions
             .processes
             .or(self.plan.conditions.processes)
             .map_or(PROCESSES, usize::from);
-        let clients = usize::from(trial.crowd) * processes * BATCH_CROWDS_PER_PROCESS;
+        let clients = usize::from(trial.load.crowd) * processes * BATCH_CROWDS_PER_PROCESS;
         u16::try_from(clients)
             .unwrap_or(u16::MAX)
             .min(self.plan.clients_max)
-            .max(trial.crowd)
+            .max(trial.load.crowd)
     }
 
     /// Returns the sell-out trials of a block. A reader's own sale has only the control.
     pub(super) fn sell_outs(&self, block: u16) -> Vec<Trial> {
         let mut trials = self.trials(block);
         if self.plan.own_sale.is_some() {
-            trials.retain(|trial| trial.strategy == CONTROL && trial.has_guard(Guard::None));
+            trials.retain(|trial| trial.strategy() == CONTROL && trial.has_guard(Guard::None));
             for control in &mut trials {
-                control.stock = CONTROL_STOCK;
-                control.batch_max = 1;
+                control.load.stock = CONTROL_STOCK;
+                control.subject = control.subject.with_batch_max(1);
             }
         }
         // In a slow open loop, two purchases seldom meet, and the control would oversell only by chance.
-        for control in trials.iter_mut().filter(|it| it.strategy == CONTROL) {
-            if control.rate.take().is_some() {
-                control.crowd = control.crowd.max(CONTROL_CLIENTS_MIN);
+        for control in trials.iter_mut().filter(|it| it.strategy() == CONTROL) {
+            if control.load.rate.take().is_some() {
+                control.load.crowd = control.load.crowd.max(CONTROL_CLIENTS_MIN);
             }
         }
         self.admit(trials)
@@ -108,10 +109,11 @@ impl Planner {
         trials.retain(|trial| {
             trial.transactions() == Transactions::Ordinary || self.plan.ordinary.is_empty()
         });
-        trials.retain(|trial| trial.strategy != CONTROL && !trial.is_twin);
+        trials.retain(|trial| trial.strategy() != CONTROL && !trial.is_twin);
         for trial in &mut trials {
-            trial.lasts_ms = Some(lasts_ms as u64);
-            trial.rate = Some(buyers / lasts_ms * 1e3);
+            trial.workload = Workload::Sale(Purpose::Own);
+            trial.load.lasts_ms = Some(lasts_ms as u64);
+            trial.load.rate = Some(buyers / lasts_ms * 1e3);
         }
         trials
     }
@@ -124,9 +126,12 @@ impl Planner {
         let flows = (0..self.repetitions())
             .flat_map(|block| self.default_configurations(block))
             .map(|trial| Trial {
-                is_whole_flow: true,
-                stock: FLOW_STOCK,
-                rate: None,
+                workload: Workload::WholeFlow,
+                load: Load {
+                    stock: FLOW_STOCK,
+                    rate: None,
+                    ..trial.load
+                },
                 ..trial
             });
         self.admit(flows.collect())
@@ -142,9 +147,9 @@ impl Planner {
     pub(super) fn admit(&self, mut trials: Vec<Trial>) -> Vec<Trial> {
         if self.plan.target.is_some() {
             trials.retain(|trial| {
-                let is_unguarded = trial.kind().has_lock() && trial.has_guard(Guard::None);
-                let pays = trial.is_whole_flow || trial.has_checkout();
-                trial.strategy != CONTROL && !is_unguarded && !pays
+                let is_unguarded = trial.strategy().has_lock() && trial.has_guard(Guard::None);
+                let pays = trial.workload == Workload::WholeFlow || trial.has_checkout();
+                trial.strategy() != CONTROL && !is_unguarded && !pays
             });
         }
         let trials = trials.into_iter();

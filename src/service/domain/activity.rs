@@ -137,6 +137,7 @@ impl Phase {
     Serialize,
     Deserialize,
     strum::Display,
+    strum::EnumString,
     utoipa::ToSchema,
 )]
 #[serde(rename_all = "lowercase")]

@@ -23,7 +23,7 @@ struct AcquireCall<'a> {
 /// Returns whether `hold` has outlasted its lease without any fault. In a crash, the harness itself stalls
 /// the holder.
 fn is_late_without_fault(history: &History, hold: &Hold) -> bool {
-    hold.is_late && history.trial.workload() != Workload::Crash
+    hold.is_late && history.trial.workload != Workload::Crash
 }
 
 /// Describes the holds that have outlasted their lease without any fault, if there are some. The journal

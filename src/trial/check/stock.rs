@@ -123,7 +123,7 @@ pub(super) fn false_sold_out(history: &History) -> Result<Violations, Verdict> {
     }
 
     // A timed trial never sells out, and with several SKUs one can sell out before the others.
-    if history.trial.lasts_ms.is_some() || history.trial.skus > 1 {
+    if history.trial.load.lasts_ms.is_some() || history.trial.load.skus > 1 {
         return Err(Verdict::NotTried);
     }
 

@@ -82,7 +82,7 @@ impl FaultPlan {
     /// Returns all cells of the selected strategies.
     fn candidates(&self) -> impl Iterator<Item = Cell> {
         let names: Vec<&str> = self.strategies.iter().map(Into::into).collect();
-        matrix().filter(move |cell| names.is_empty() || names.contains(&cell.strategy))
+        matrix().filter(move |cell| names.is_empty() || names.contains(&cell.strategy.into()))
     }
 
     fn selects(&self, cell: &Cell) -> bool {

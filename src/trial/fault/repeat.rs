@@ -13,7 +13,7 @@ use super::{Injection, matrix};
 use crate::history::History;
 use crate::journal;
 use crate::lifecycle::FAILURE_PREFIX;
-use crate::plan::Conditions;
+use crate::plan::RunConditions;
 
 /// Replaces their journals in `dir`, using the run's database and conditions.
 pub async fn repeat(dir: &Path) -> Result<(), LabError> {
@@ -21,7 +21,7 @@ pub async fn repeat(dir: &Path) -> Result<(), LabError> {
     let environment = read_json(dir, "environment.json")?;
     let version = environment[Database::Mariadb.to_string()]["version"].as_str();
     let database = version.map_or(Product::Postgres, Product::of_mysql_family);
-    let mut conditions = Conditions::deserialize(&plan).map_err(LabError::other)?;
+    let mut conditions = RunConditions::deserialize(&plan).map_err(LabError::other)?;
     let injection = if plan["spare"] == true {
         Injection::DryRun
     } else {
@@ -34,7 +34,7 @@ pub async fn repeat(dir: &Path) -> Result<(), LabError> {
         return Err(LabError::other(message));
     }
     // The plan lacks the delay that a comparison adds by default.
-    conditions.rtt_ms = Some(journal::open(&jobs[0].journal)?.0.rtt_ms);
+    conditions.rtt_ms = Some(journal::open(&jobs[0].journal)?.0.conditions.rtt_ms);
 
     let lab = Lab::new()?;
     run_jobs(
@@ -50,7 +50,7 @@ fn failed_jobs(dir: &Path) -> Result<Vec<Job>, LabError> {
     let mut jobs = Vec::new();
     for journal in journal::files(dir)? {
         let (trial, events) = journal::open(&journal)?;
-        let events: Vec<_> = events.take_while(|_| trial.fault.is_some()).collect();
+        let events: Vec<_> = events.take_while(|_| trial.fault().is_some()).collect();
         let history = History::new(&trial, &events);
         let has_failed = history
             .fault()

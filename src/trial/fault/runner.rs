@@ -15,7 +15,7 @@ use super::catalogue::outage;
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::installed::Selection;
-use crate::plan::{Conditions, Variant, servers_of};
+use crate::plan::{RunConditions, Variant, servers_of};
 use crate::run_directory::{begin, describe_with, planned_scenarios};
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
@@ -67,7 +67,7 @@ pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
     let mut environment = selection.environment();
     environment.extend([planned_scenarios(cells.len())]);
     describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
-    let runner = CellRunner::new(&lab, database, Conditions::default(), injection(&plan));
+    let runner = CellRunner::new(&lab, database, RunConditions::default(), injection(&plan));
     run_jobs(&runner, jobs(&cells, out)).await
 }
 
@@ -78,7 +78,7 @@ pub async fn run_cells(
     lab: &Lab,
     cells: &[Cell],
     database: Product,
-    conditions: Conditions,
+    conditions: RunConditions,
     out: &Path,
 ) -> Result<(), LabError> {
     let runner = CellRunner::new(lab, database, conditions, Injection::Enabled);

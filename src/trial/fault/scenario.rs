@@ -18,7 +18,7 @@ use super::workload::{HOLD_MAX, RIVALS, Workload, lease, steady_sale};
 use super::{Cell, Expect, FaultTestbed, Injection, Setup, topology};
 use crate::journal;
 use crate::lifecycle::{Ending, Experiment, Observation, Scenario};
-use crate::plan::{Conditions, Trial, Variant, guard_name};
+use crate::plan::{self, Conditions, Configuration, Load, RunConditions, Subject, Trial, Variant};
 use crate::record::Record;
 use crate::testbed::Testbed;
 
@@ -33,7 +33,7 @@ const FAILED_STARTS_MAX: usize = 2;
 pub(super) struct CellRunner<'a> {
     lab: &'a Lab,
     database: Product,
-    conditions: Conditions,
+    conditions: RunConditions,
     pub injection: Injection,
     testbed: Option<FaultTestbed>,
     /// The errors of the latest starts that failed in a row.
@@ -62,7 +62,7 @@ impl<'a> CellRunner<'a> {
     pub(super) fn new(
         lab: &'a Lab,
         database: Product,
-        conditions: Conditions,
+        conditions: RunConditions,
         injection: Injection,
     ) -> Self {
         // MySQL initializes its data directory for several seconds, on all cores.
@@ -113,16 +113,16 @@ impl<'a> CellRunner<'a> {
     /// scenario always has a victim and a rival.
     fn trial(&self, cell: &Cell) -> Trial {
         let mut trial = self.conditions.apply(trial(cell, self.database.family()));
-        trial.processes = None;
+        trial.conditions.processes = None;
         if let Some(skus) = self.conditions.skus {
             // With fewer units, a purchase would lock all buckets instead of one.
-            let is_segmented = trial.kind() == StrategyKind::DbBuckets;
+            let is_segmented = trial.strategy() == StrategyKind::DbBuckets;
             let per_sku = if is_segmented {
-                trial.stock
+                trial.load.stock
             } else {
                 STOCK_PER_SKU_MIN
             };
-            trial.stock = trial.stock.max(per_sku * u32::from(skus));
+            trial.load.stock = trial.load.stock.max(per_sku * u32::from(skus));
         }
         trial
     }
@@ -196,38 +196,49 @@ fn scenario(cell: &Cell, database: Database, attempts_max: u32, file: &Path) -> 
 }
 
 fn trial(cell: &Cell, database: Database) -> Trial {
-    let is_lock = cell.spec().is_some_and(|spec| spec.family == Family::Lock);
+    let is_lock = cell.strategy.spec().family == Family::Lock;
     let trial = Trial {
-        strategy: cell.strategy.to_string(),
-        guard: cell.guard.to_string(),
-        database,
-        booking: match cell.fault.workload {
-            Workload::Backlog(_) => Booking::Async,
-            Workload::HeldRequest | Workload::StandbyLag | Workload::SteadySale => Booking::Sync,
+        subject: Subject::of_service(
+            Configuration {
+                guard: cell.guard,
+                booking: match cell.fault.workload {
+                    Workload::Backlog(_) => Booking::Async,
+                    Workload::HeldRequest | Workload::StandbyLag | Workload::SteadySale => {
+                        Booking::Sync
+                    }
+                },
+                lease_ms: Some(cell.fault.lease_ms),
+                is_unrenewed: !cell.fault.is_renewed,
+                ..Configuration::plain(cell.strategy)
+            },
+            cell.variant(),
+        ),
+        workload: plan::Workload::Fault(format!("{} at its {}", cell.fault.name, cell.of.at.name)),
+        load: Load {
+            skus: if cell.variant() == Some(Variant::SkuLocks) {
+                2
+            } else {
+                1
+            },
+            // One unit is sold before the fault.
+            stock: if cell.of.at.name == PAY.name {
+                1 + RIVALS as u32
+            } else {
+                20
+            },
+            // A lock without a guard relies on its lease alone. On a busy machine, concurrent clients
+            // could make it oversell without any injected fault.
+            crowd: if is_lock && cell.guard == Guard::None {
+                1
+            } else {
+                16
+            },
+            ..Load::default()
         },
-        lease_ms: Some(cell.fault.lease_ms),
-        is_unrenewed: !cell.fault.is_renewed,
-        variant: cell.variant(),
-        skus: if cell.variant() == Some(Variant::SkuLocks) {
-            2
-        } else {
-            1
+        conditions: Conditions {
+            database,
+            ..Conditions::default()
         },
-        // One unit is sold before the fault.
-        stock: if cell.of.at.name == PAY.name {
-            1 + RIVALS as u32
-        } else {
-            20
-        },
-        // A lock without a guard relies on its lease alone. On a busy machine, concurrent clients
-        // could make it oversell without any injected fault.
-        crowd: if is_lock && cell.guard == guard_name(Guard::None) {
-            1
-        } else {
-            16
-        },
-        batch_max: 1,
-        fault: Some(format!("{} at its {}", cell.fault.name, cell.of.at.name)),
         ..Trial::default()
     };
     if cell.is_outage() {

@@ -163,8 +163,8 @@ pub fn topology(
     Ok(Topology {
         servers,
         services: vec![rival, victim],
-        has_latency: subject.rtt_ms > 0.0,
-        has_hold: subject.hold_ms > 0.0,
+        has_latency: subject.conditions.rtt_ms > 0.0,
+        has_hold: subject.conditions.hold_ms > 0.0,
         records_writes: true,
         ..Topology::default()
     })

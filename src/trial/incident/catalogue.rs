@@ -13,7 +13,9 @@ use flashlock_service::strategy::Flaw;
 use serde::{Deserialize, Serialize};
 
 use super::metric::Metric;
-use crate::plan::{Arrivals, Trial, UNLIMITED_STOCK};
+use crate::plan::{
+    self, Arrivals, Conditions, Configuration, Subject, Trial, UNLIMITED_STOCK, Workload,
+};
 
 /// The options of `flashlock incident`.
 #[derive(Debug, Default, clap::Args, Serialize, Deserialize)]
@@ -290,23 +292,29 @@ impl Spec {
             .flaw
             .map(|flaw| format!(" (replaced by --flaw {flaw})"));
         Trial {
-            strategy: setup.strategy.to_string(),
-            guard: setup.guard.to_string(),
-            is_unrenewed: setup.renewal == Renewal::None,
-            // Batching would flatter the fixes.
-            batch_max: 1,
-            skus: 1,
-            stock: self.load.stock,
-            crowd: self.load.clients,
-            lasts_ms: self.load.duration_ms,
-            rate: self.load.buyers_per_s,
-            arrivals: Arrivals::Constant,
-            hold_ms: self.load.work_ms,
-            lease_ms: self.load.lease_ms,
-            fault: Some(format!(
+            subject: Subject::Strategy(Configuration {
+                guard: setup.guard,
+                lease_ms: self.load.lease_ms,
+                is_unrenewed: setup.renewal == Renewal::None,
+                // This has no batching, which would flatter the fixes.
+                ..Configuration::plain(setup.strategy)
+            }),
+            workload: Workload::Fault(format!(
                 "{incident} {version}{}",
                 handler.unwrap_or_default()
             )),
+            load: plan::Load {
+                skus: 1,
+                stock: self.load.stock,
+                crowd: self.load.clients,
+                lasts_ms: self.load.duration_ms,
+                rate: self.load.buyers_per_s,
+                arrivals: Arrivals::Constant,
+            },
+            conditions: Conditions {
+                hold_ms: self.load.work_ms,
+                ..Conditions::default()
+            },
             ..Trial::default()
         }
     }

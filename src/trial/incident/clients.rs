@@ -17,7 +17,8 @@ const RELOAD_DELAY: Duration = Duration::from_millis(100);
 
 /// Opens the clients' connections by viewing the product page, as buyers do before a sale.
 pub(super) async fn connect(services: &Services, sale: &Sale<'_>, trial: &Trial) {
-    join_all((0..trial.crowd.into()).map(|client| services.load_page(sale.activity, client))).await;
+    join_all((0..trial.load.crowd.into()).map(|client| services.load_page(sale.activity, client)))
+        .await;
 }
 
 /// Buys until every client has been told that the stock is sold out, or the time is up.
@@ -28,14 +29,14 @@ pub(super) async fn buy(
     retry_delay: Duration,
 ) {
     let started = Instant::now();
-    let end = started + trial.lasts_ms.map_or(SALE_MAX, Duration::from_millis);
+    let end = started + trial.load.lasts_ms.map_or(SALE_MAX, Duration::from_millis);
     let retry = Retry {
         backoff: Backoff::Jittered(retry_delay),
         give_up: GiveUp::AfterPause(end),
     };
 
     let visit = |Buyer { number, client, .. }| async move {
-        if let Some(rate) = trial.rate {
+        if let Some(rate) = trial.load.rate {
             let arrival = Duration::from_secs_f64(number as f64 / rate);
             if arrival > SALE_MAX {
                 return ControlFlow::Break(());
@@ -52,7 +53,7 @@ pub(super) async fn buy(
         }
     };
     let driver = Driver::new(Schedule::Closed {
-        clients: trial.crowd.into(),
+        clients: trial.load.crowd.into(),
     });
     driver.run(|| Instant::now() < end, visit).await;
 }

@@ -93,7 +93,7 @@ impl<'a> IncidentSale<'a> {
                 ));
             }
             Some(SideEffect::UnrelatedPageViews) => {
-                let duration_ms = trial.lasts_ms.unwrap_or_default();
+                let duration_ms = trial.load.lasts_ms.unwrap_or_default();
                 view_pages(&testbed.services, unrelated, duration_ms).await;
             }
             None => {}
@@ -126,13 +126,13 @@ impl Experiment for IncidentSale<'_> {
     async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
         let testbed = self.testbed.as_ref().expect("the testbed is prepared");
         let Record { trial, journal, .. } = record;
-        if trial.hold_ms > 0.0 {
-            let env = [("WORK_MS", trial.hold_ms.to_string())];
+        if trial.conditions.hold_ms > 0.0 {
+            let env = [("WORK_MS", trial.conditions.hold_ms.to_string())];
             self.database().sh_with(INSTALL_WORK, &env).await?;
         }
         if self.setup.flaw.is_some() && trial.has_gate() {
             let key = stock_key(record.activity);
-            let set = format!("redis-cli -h $IP set {key} {}", trial.stock);
+            let set = format!("redis-cli -h $IP set {key} {}", trial.load.stock);
             self.redis().sh(&set).await?;
         }
 

@@ -44,13 +44,13 @@ pub const COST: &[Metric] = &[
 fn has_all_cpu_counters(history: &History) -> bool {
     let has_cpu = |names: &[&str]| history.work(Phase::Selling, names, "cpu_us").is_some();
     let has_lock_server = history.trial.server().is_some();
-    (history.trial.database == Database::Sqlite || has_cpu(DATABASES))
+    (history.trial.conditions.database == Database::Sqlite || has_cpu(DATABASES))
         && (!has_lock_server || has_cpu(&lock_servers()))
 }
 
 /// Divides a resource counter by the number of orders, if the trial is a slice or sold out.
 fn per_order(history: &History, names: &[&str], unit: &str) -> Part {
-    let orders = if history.trial.workload().is_slice() {
+    let orders = if history.trial.workload.is_slice() {
         slice::orders(history)
     } else {
         history.is_sold_out().then(|| history.booked())
@@ -89,7 +89,7 @@ fn log_syncs(history: &History) -> Part {
     match history.lasts_s(Phase::Selling) {
         // PostgreSQL backends publish statistics at most once per second, so a short trial would
         // include the syncs of earlier trials.
-        Some(..5.0) if history.trial.database == Database::Postgres => Mean(None),
+        Some(..5.0) if history.trial.conditions.database == Database::Postgres => Mean(None),
         _ => per_order(history, DATABASES, "log_syncs"),
     }
 }

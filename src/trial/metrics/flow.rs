@@ -3,6 +3,7 @@
 use crate::history::History;
 use crate::metric::Part::{Mean, Quantile};
 use crate::metric::{Metric, row};
+use crate::plan::Workload;
 
 pub const FLOW: &[Metric] = &[
     row("paid_per_s", "Paid orders/s", |history| {
@@ -18,7 +19,7 @@ pub const FLOW: &[Metric] = &[
 
 /// Returns the paid orders per second, from the first purchase to the last payment.
 fn paid_per_s(history: &History) -> Option<f64> {
-    if !history.trial.is_whole_flow {
+    if history.trial.workload != Workload::WholeFlow {
         return None;
     }
     let payments = || {
@@ -32,7 +33,7 @@ fn paid_per_s(history: &History) -> Option<f64> {
 
 /// Returns the time from each event to its delivery. It is infinite for one left in the outbox.
 fn delivery_delays_ms(history: &History) -> Vec<f64> {
-    if !history.trial.is_whole_flow {
+    if history.trial.workload != Workload::WholeFlow {
         return Vec::new();
     }
     let undelivered = history.orders().flat_map(|order| 0..order.events);

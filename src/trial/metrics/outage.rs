@@ -32,7 +32,7 @@ pub enum Failure {
 impl Failure {
     /// Returns the failure in the trial of an outage, whose `fault` starts with the fault's name.
     pub fn of(trial: &Trial) -> Self {
-        match trial.fault.as_deref().and_then(|it| it.split(' ').next()) {
+        match trial.fault().and_then(|it| it.split(' ').next()) {
             Some(PROCESS_FREEZE_NAME | NODE_FREEZE_NAME) => Self::Frozen,
             _ => Self::Killed,
         }
@@ -65,7 +65,7 @@ pub const METRICS: &[Metric] = &[
 fn outage_ms(history: &History) -> Option<f64> {
     let mut events = history.events.iter();
     let Event(killed, ..) = events.find(|it| matches!(it.2, EventKind::Struck))?;
-    if history.trial.workload() != Workload::Crash || !history.is_whole() {
+    if history.trial.workload != Workload::Crash || !history.is_whole() {
         return None;
     }
     if history.answers(SoldOut) == 0 {
@@ -85,7 +85,7 @@ fn outage_ms(history: &History) -> Option<f64> {
 /// Returns the times of the injection and of the end of the load. Only an open loop has them, because
 /// the other scenarios leave gaps of their own.
 fn period(history: &History) -> Option<(u64, u64)> {
-    history.trial.rate.and_then(|_| struck(history))
+    history.trial.load.rate.and_then(|_| struck(history))
 }
 
 /// Returns the times of the new orders before `end`. A replay is not one.
@@ -141,6 +141,7 @@ mod tests {
     use super::*;
     use crate::journal::Answer::{self, Busy, Open, Replayed};
     use crate::journal::Call;
+    use crate::plan::Load;
 
     /// Measures a sale whose fault lasts from second 20 to 40. Each response has the second at which
     /// its buyer arrived, which also names the buyer, and its own second.
@@ -163,7 +164,10 @@ mod tests {
             events.push(event(at, EventKind::Call(call)));
         }
         let trial = Trial {
-            rate: Some(1.0),
+            load: Load {
+                rate: Some(1.0),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         metric(&History::new(&trial, &events))

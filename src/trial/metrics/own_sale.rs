@@ -88,7 +88,10 @@ impl Buyers {
 /// Returns the seconds until the last unit was sold, or until the last buyer was served if there
 /// are fewer buyers than units.
 pub(super) fn sell_out_s(history: &History) -> Option<f64> {
-    let demand = history.trial.buyers()?.min(history.trial.stock as usize);
+    let demand = history
+        .trial
+        .buyers()?
+        .min(history.trial.load.stock as usize);
     let sold_at_s = Buyers::of(history)?.sold_at_s;
     (sold_at_s.len() >= demand).then(|| sold_at_s.into_iter().fold(0.0, f64::max))
 }
@@ -97,7 +100,7 @@ pub(super) fn sell_out_s(history: &History) -> Option<f64> {
 pub fn sales_s(history: &History) -> Vec<f64> {
     let buyers = history
         .trial
-        .workload()
+        .workload
         .is_sale()
         .then(|| Buyers::of(history));
     let mut sold_at_s = buyers.flatten().map(|it| it.sold_at_s).unwrap_or_default();
@@ -108,7 +111,7 @@ pub fn sales_s(history: &History) -> Vec<f64> {
 fn of(history: &History, metric: impl Fn(Buyers) -> Option<f64>) -> Part {
     let buyers = history
         .trial
-        .workload()
+        .workload
         .is_sale()
         .then(|| Buyers::of(history));
     Mean(buyers.flatten().and_then(metric))

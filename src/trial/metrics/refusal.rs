@@ -23,7 +23,7 @@ pub const METRICS: &[Metric] = &[
         "Statements per winner",
         |history| {
             let count = history.counter(statements::OBSERVER, WINNER_STATEMENTS);
-            Mean(count.map(|count| count as f64 / f64::from(history.trial.stock)))
+            Mean(count.map(|count| count as f64 / f64::from(history.trial.load.stock)))
         },
     ),
     row("statements_per_loser", "Statements per loser", |history| {

@@ -26,7 +26,7 @@ pub const METRICS: &[Metric] = &[
 ];
 
 fn if_long(history: &History, part: impl FnOnce() -> Part) -> Part {
-    match history.trial.workload() {
+    match history.trial.workload {
         Workload::LongSlice => part(),
         _ => Part::Mean(None),
     }
@@ -59,7 +59,7 @@ pub(super) fn orders(history: &History) -> Option<f64> {
 /// Returns the orders per second until the last response or, if purchases were only accepted, until
 /// the stock showed that they were booked.
 pub(super) fn throughput(history: &History) -> Option<f64> {
-    if history.trial.workload() == Workload::LongSlice {
+    if history.trial.workload == Workload::LongSlice {
         return saturated_throughput(history);
     }
     let end = if history.answers(Accepted) > 0 {
@@ -77,7 +77,7 @@ pub(super) fn throughput(history: &History) -> Option<f64> {
 /// and a lock that they poll would be idle.
 fn saturated_throughput(history: &History) -> Option<f64> {
     let calls = || history.calls_in(Phase::Selling);
-    let duration_ns = history.trial.lasts_ms? * 1_000_000;
+    let duration_ns = history.trial.load.lasts_ms? * 1_000_000;
     let end = calls().map(|(_, call)| call.due).min()? + duration_ns;
     let orders = calls().filter(|(at, call)| call.answer == Booked && *at <= end);
     Some(orders.count() as f64 / duration_ns as f64 * 1e9)
@@ -93,13 +93,16 @@ pub(super) fn own_cores(history: &History, counter: &str) -> Option<f64> {
 mod tests {
     use super::super::tests::sale;
     use super::*;
-    use crate::plan::Trial;
+    use crate::plan::{Load, Trial};
 
     #[test]
     fn the_last_waiters_of_a_long_slice_do_not_lower_its_rate() {
         let trial = Trial {
-            lasts_ms: Some(2000),
-            load_percent: Workload::LongSlice.load_percent(),
+            workload: Workload::LongSlice,
+            load: Load {
+                lasts_ms: Some(2000),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let events = sale(&[

@@ -48,7 +48,7 @@ pub fn measures(metric: &Metric) -> bool {
 }
 
 fn of_latencies(history: &History, part: fn(Vec<f64>) -> Part) -> Part {
-    match history.trial.workload() {
+    match history.trial.workload {
         Workload::Steady => part(latencies_ms(history)),
         _ => Mean(None),
     }
@@ -69,7 +69,7 @@ fn latencies_ms(history: &History) -> Vec<f64> {
 
 /// Returns the share of buyers who had their order when the last one arrived. A growing queue lowers it.
 fn served_percent(history: &History) -> Option<f64> {
-    if history.trial.workload() != Workload::Steady {
+    if history.trial.workload != Workload::Steady {
         return None;
     }
     let calls = || history.calls_in(Phase::Selling);
@@ -83,14 +83,17 @@ mod tests {
     use super::super::tests::sale;
     use super::*;
     use crate::journal::Answer::Busy;
-    use crate::plan::Trial;
+    use crate::plan::{Load, Trial};
 
     #[test]
     fn a_buyer_whose_call_failed_is_the_slowest_even_after_a_quick_retry() {
         let trial = Trial {
-            rate: Some(25.0),
-            lasts_ms: Some(8000),
-            load_percent: Workload::Steady.load_percent(),
+            workload: Workload::Steady,
+            load: Load {
+                rate: Some(25.0),
+                lasts_ms: Some(8000),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let events = sale(&[

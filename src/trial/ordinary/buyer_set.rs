@@ -60,7 +60,7 @@ pub(crate) async fn write_stock_back(
     let activity = record.activity;
     let mut redis = final_state::connect(redis_url)?;
     let mut updates = String::new();
-    for sku in (0..record.trial.skus.max(1).into()).map(sku_name) {
+    for sku in (0..record.trial.load.skus.max(1).into()).map(sku_name) {
         let buyers = redis.scard(key(activity, &sku)).await;
         let buyers: i64 = buyers.map_err(LabError::other)?;
         updates += &format!(

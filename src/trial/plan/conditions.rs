@@ -11,7 +11,7 @@ pub const FITTED_RTT_MS: f64 = 3.0;
 
 /// The fixed values of parameters that a sweep could otherwise vary, and the servers' replication.
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args, Serialize, Deserialize)]
-pub struct Conditions {
+pub struct RunConditions {
     /// Milliseconds added to each round trip from the service to a server. Without any condition or
     /// sweep, throughput is measured both on loopback and at 1 ms
     #[arg(long, value_name = "MS", value_parser = |text: &str| Parameter::RttMs.parse(text))]
@@ -36,7 +36,7 @@ pub struct Conditions {
     pub replicated: bool,
 }
 
-impl Conditions {
+impl RunConditions {
     /// Returns the parameters that are fixed, with their values.
     pub fn fixed(self) -> impl Iterator<Item = (Parameter, f64)> {
         [

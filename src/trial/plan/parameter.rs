@@ -73,12 +73,12 @@ impl Parameter {
 
     pub fn set(self, trial: &mut Trial, value: f64) {
         match self {
-            Self::RttMs => trial.rtt_ms = value,
-            Self::HoldMs => trial.hold_ms = value,
-            Self::Crowd => trial.crowd = value as u16,
-            Self::Stock => trial.stock = value as u32,
-            Self::Skus => trial.skus = value as u16,
-            Self::Processes => trial.processes = Some(value as u16),
+            Self::RttMs => trial.conditions.rtt_ms = value,
+            Self::HoldMs => trial.conditions.hold_ms = value,
+            Self::Crowd => trial.load.crowd = value as u16,
+            Self::Stock => trial.load.stock = value as u32,
+            Self::Skus => trial.load.skus = value as u16,
+            Self::Processes => trial.conditions.processes = Some(value as u16),
         }
     }
 }

@@ -1,25 +1,37 @@
-//! What a trial measures. [`Trial`] is released and cannot gain a field, so its other fields encode it.
+//! What a trial measures.
 
-use clap::ValueEnum;
 use flashlock_lab::adapter::protocol::Backend;
-use flashlock_service::domain::activity::Guard;
+use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use serde::{Deserialize, Serialize};
 
-use super::{Trial, Variant};
+use super::{Design, Variant};
 
-const BACKEND_SEPARATOR: &str = " on ";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Subject<'a> {
-    /// A strategy of flashlock's service, by its name.
-    Strategy(&'a str),
-    /// A strategy with an optional design, or the baseline of that design.
-    Variant(&'a str, Variant),
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    /// A strategy of flashlock's service.
+    Strategy(Configuration),
+    /// A strategy with an option of the service, or the baseline of that option.
+    Variant(Configuration, Variant),
     /// A design that sends one statement per round trip, in place of the service's strategy.
-    Ordinary(Variant),
+    Ordinary(Design),
     /// The ordinary `redis-lock`, with the lock of an adapter in place of ours.
-    Library { label: &'a str, backend: Backend },
+    Library { label: String, backend: Backend },
+}
+
+/// A strategy with the settings of its activity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Configuration {
+    pub strategy: StrategyKind,
+    pub guard: Guard,
+    /// Whether the service responds before or after the order is committed.
+    pub booking: Booking,
+    /// The maximum number of purchases per critical section.
+    pub batch_max: u16,
+    /// The lock's lease, or `None` for the service's default.
+    pub lease_ms: Option<u64>,
+    /// Whether lease renewal is disabled.
+    pub is_unrenewed: bool,
 }
 
 /// How the application sends a transaction to its database.
@@ -44,44 +56,93 @@ pub enum Listing {
     Locks,
 }
 
-impl<'a> Subject<'a> {
-    pub(crate) fn of(strategy: &'a str, variant: Option<Variant>) -> Self {
+impl Configuration {
+    /// Returns `strategy` without a guard, a queue or batching.
+    pub const fn plain(strategy: StrategyKind) -> Self {
+        Self {
+            strategy,
+            guard: Guard::None,
+            booking: Booking::Sync,
+            batch_max: 1,
+            lease_ms: None,
+            is_unrenewed: false,
+        }
+    }
+}
+
+impl From<StrategyKind> for Subject {
+    fn from(strategy: StrategyKind) -> Self {
+        Self::Strategy(Configuration::plain(strategy))
+    }
+}
+
+/// The control, which has no lock.
+impl Default for Subject {
+    fn default() -> Self {
+        StrategyKind::NoLock.into()
+    }
+}
+
+impl Subject {
+    pub fn of_service(configuration: Configuration, variant: Option<Variant>) -> Self {
         match variant {
-            None => Self::Strategy(strategy),
-            Some(design) if design.design().is_some() => Self::Ordinary(design),
-            Some(variant) => Self::Variant(strategy, variant),
+            None => Self::Strategy(configuration),
+            Some(variant) => Self::Variant(configuration, variant),
         }
     }
 
-    /// Returns the value of [`Trial::guard`] that encodes a library, such as `redisson on redis`.
-    pub fn library_guard(label: &str, backend: Backend) -> String {
-        format!("{label}{BACKEND_SEPARATOR}{backend}")
+    /// Returns the configuration of the activity that it sells from.
+    pub fn configuration(&self) -> Configuration {
+        match self {
+            Self::Strategy(configuration) | Self::Variant(configuration, _) => *configuration,
+            Self::Ordinary(design) => Configuration::plain(design.strategy()),
+            Self::Library { .. } => Configuration::plain(Design::REDIS_LOCK.strategy()),
+        }
     }
 
-    fn library(guard: &'a str) -> Option<Self> {
-        let (label, backend) = guard.rsplit_once(BACKEND_SEPARATOR)?;
-        let backend = Backend::from_str(backend, false).ok()?;
-        Some(Self::Library { label, backend })
+    /// Returns the same subject with another batch size, if it is one of the service.
+    pub fn with_batch_max(&self, batch_max: u16) -> Self {
+        let mut subject = self.clone();
+        if let Self::Strategy(configuration) | Self::Variant(configuration, _) = &mut subject {
+            configuration.batch_max = batch_max;
+        }
+        subject
+    }
+
+    /// Returns whether both are the same apart from batch size, booking mode and lease.
+    pub fn has_mechanism_of(&self, other: &Self) -> bool {
+        let is_alike =
+            |a: &Configuration, b: &Configuration| (a.strategy, a.guard) == (b.strategy, b.guard);
+        match (self, other) {
+            (Self::Strategy(own), Self::Strategy(other)) => is_alike(own, other),
+            (Self::Variant(own, variant), Self::Variant(other, its_variant)) => {
+                variant == its_variant && is_alike(own, other)
+            }
+            _ => self == other,
+        }
     }
 
     /// Returns the name in reports and scenarios, such as `db-version+gate` or `ordinary update-last`.
-    pub(crate) fn name(self) -> String {
+    pub fn name(&self) -> String {
         match self {
-            Self::Strategy(strategy) => strategy.to_string(),
-            Self::Variant(strategy, variant) => format!("{strategy}+{variant}"),
+            Self::Strategy(configuration) => configuration.strategy.to_string(),
+            Self::Variant(configuration, variant) => {
+                format!("{}+{variant}", configuration.strategy)
+            }
             Self::Ordinary(design) => format!("ordinary {design}"),
-            Self::Library { label, .. } => label.to_string(),
+            Self::Library { label, .. } => label.clone(),
         }
     }
 
     /// Returns the server that it needs in addition to the database.
-    pub(crate) fn server(self) -> Option<Server> {
-        let redis_for = |variant: Variant| variant.needs_redis().then_some(Server::Redis);
-        let server_of = |strategy: &str| strategy.parse::<StrategyKind>().ok()?.spec().server;
+    pub fn server(&self) -> Option<Server> {
         match self {
-            Self::Strategy(strategy) => server_of(strategy),
-            Self::Variant(strategy, variant) => server_of(strategy).or(redis_for(variant)),
-            Self::Ordinary(design) => redis_for(design),
+            Self::Strategy(configuration) => configuration.strategy.spec().server,
+            Self::Variant(configuration, variant) => {
+                let for_variant = variant.needs_redis().then_some(Server::Redis);
+                configuration.strategy.spec().server.or(for_variant)
+            }
+            Self::Ordinary(design) => design.needs_redis().then_some(Server::Redis),
             Self::Library { backend, .. } => match backend {
                 Backend::Redis
                 | Backend::RedisReplica
@@ -95,7 +156,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    pub fn listing(self) -> Listing {
+    pub fn listing(&self) -> Listing {
         match self {
             Self::Strategy(_) => Listing::Results,
             Self::Variant(..) => Listing::Loads,
@@ -104,7 +165,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    pub(crate) fn transactions(self) -> Transactions {
+    pub(crate) fn transactions(&self) -> Transactions {
         match self {
             Self::Strategy(_) | Self::Variant(..) => Transactions::Flashlock,
             Self::Ordinary(_) | Self::Library { .. } => Transactions::Ordinary,
@@ -112,29 +173,16 @@ impl<'a> Subject<'a> {
     }
 
     /// Returns whether it is measured under every condition, and can be recommended.
-    pub fn is_main(self) -> bool {
+    pub fn is_main(&self) -> bool {
         matches!(self, Self::Strategy(_) | Self::Ordinary(_))
     }
 
-    pub fn is_library(self) -> bool {
+    /// Returns whether it is a strategy of the service without a variant.
+    pub fn is_strategy(&self) -> bool {
+        matches!(self, Self::Strategy(_))
+    }
+
+    pub fn is_library(&self) -> bool {
         matches!(self, Self::Library { .. })
-    }
-}
-
-impl Trial {
-    pub fn subject(&self) -> Subject<'_> {
-        let is_library = self.variant == Some(Variant::Library);
-        let library = is_library.then(|| Subject::library(&self.guard)).flatten();
-        library.unwrap_or_else(|| Subject::of(&self.strategy, self.variant))
-    }
-
-    /// Returns the guard that the trial's name shows.
-    pub fn named_guard(&self) -> Option<&str> {
-        let is_unguarded = self.has_guard(Guard::None) || self.subject().is_library();
-        (!is_unguarded).then_some(&self.guard)
-    }
-
-    pub fn transactions(&self) -> Transactions {
-        self.subject().transactions()
     }
 }

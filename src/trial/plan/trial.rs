@@ -7,64 +7,42 @@ use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use serde::{Deserialize, Serialize};
 
-use super::{Arrivals, Deduction, Design, Front, Purpose, Variant, Workload, guard_name};
+use super::stored::StoredTrial;
+use super::{
+    Configuration, Deduction, Design, Front, Load, Parameter, Purpose, Subject, Transactions,
+    Variant, Workload,
+};
 use crate::queueing::Demand;
 
-/// The parameters of one sale. They form the first line of its journal.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
+/// One sale of one subject under one workload. It forms the first line of the sale's journal.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(into = "StoredTrial", try_from = "StoredTrial")]
 pub struct Trial {
+    pub subject: Subject,
+    pub workload: Workload,
+    pub load: Load,
+    pub conditions: Conditions,
     /// The repetition that the trial belongs to, counted from 0.
     pub block: u16,
-    /// The name of a [`StrategyKind`].
-    pub strategy: String,
-    /// The name of a [`Guard`]. With [`Variant::Library`], it names the lock and its backend instead.
-    pub guard: String,
-    /// The database that stores the orders.
-    pub database: Database,
-    /// Whether the service responds before or after the order is committed.
-    pub booking: Booking,
-    /// Whether this is the A/A run: a repeat of the baseline that measures noise.
-    pub is_twin: bool,
-    /// The total number of units over all SKUs.
-    pub stock: u32,
-    /// The number of SKUs. Zero is treated as one.
-    pub skus: u16,
-    /// The number of concurrent clients in a closed loop.
-    pub crowd: u16,
-    /// Buyers per second in an open loop, or `None` for a closed loop.
-    pub rate: Option<f64>,
-    /// The arrival process of an open loop.
-    pub arrivals: Arrivals,
-    /// The time for which new buyers arrive. Without it, they arrive until the stock is sold out.
-    pub lasts_ms: Option<u64>,
-    /// The rate as a percentage of the strategy's measured capacity.
-    pub load_percent: Option<u8>,
-    /// The maximum number of purchases per critical section.
-    pub batch_max: u16,
     /// The seed for the arrival times.
     pub seed: u64,
-    /// The time after which unpaid orders expire. The default outlasts the trial.
-    pub pay_window_s: Option<u32>,
-    /// The lock's lease, or `None` for the service's default.
-    pub lease_ms: Option<u64>,
-    /// Whether lease renewal is disabled.
-    pub is_unrenewed: bool,
+    /// Whether this is the A/A run: a repeat of the baseline that measures noise.
+    pub is_twin: bool,
+}
+
+/// The deployment in which a trial runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Conditions {
+    /// The database that stores the orders.
+    pub database: Database,
     /// The latency that is added to each round trip to a server.
     pub rtt_ms: f64,
     /// The delay that is added to each stock write while its row is locked.
     pub hold_ms: f64,
     /// The number of service processes that receive requests, or `None` for all.
     pub processes: Option<u16>,
-    /// The name and value of the parameter that a sweep has set.
-    pub varied: Option<(String, f64)>,
-    /// A description of the injected fault and its injection point.
-    pub fault: Option<String>,
-    /// Whether rate limits and event delivery are on, and every buyer pays.
-    pub is_whole_flow: bool,
-    /// The optional design that is added to the strategy.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub variant: Option<Variant>,
+    /// The parameter that a sweep has set, and its value.
+    pub varied: Option<(Parameter, f64)>,
 }
 
 /// The fixed order that breaks ties. Fields are compared from top to bottom, and less is simpler.
@@ -72,8 +50,7 @@ pub struct Trial {
 pub struct Complexity {
     /// The number of nodes in a typical production deployment, apart from the database.
     nodes: usize,
-    /// The position in the list of strategies, which starts with the simplest.
-    strategy: usize,
+    strategy_rank: u16,
     design: Option<Design>,
     is_async: bool,
     /// Batching is the service's default, so it needs no configuration.
@@ -81,24 +58,69 @@ pub struct Complexity {
 }
 
 impl Trial {
-    /// Returns the strategy.
-    ///
-    /// Plans and [`journal::read`](crate::bench::journal::read) produce only valid names. A trial
-    /// constructed without one, such as `Trial::default()`, counts as the control.
-    pub fn kind(&self) -> StrategyKind {
-        self.strategy.parse().unwrap_or(StrategyKind::NoLock)
+    /// Returns the same subject in the same conditions and block, under another workload.
+    pub fn under(&self, workload: Workload, load: Load) -> Self {
+        Self {
+            workload,
+            load,
+            ..self.clone()
+        }
+    }
+
+    pub fn configuration(&self) -> Configuration {
+        self.subject.configuration()
+    }
+
+    pub fn strategy(&self) -> StrategyKind {
+        self.configuration().strategy
+    }
+
+    pub fn guard(&self) -> Guard {
+        self.configuration().guard
+    }
+
+    pub fn booking(&self) -> Booking {
+        self.configuration().booking
+    }
+
+    pub fn batch_max(&self) -> u16 {
+        self.configuration().batch_max
+    }
+
+    pub fn variant(&self) -> Option<Variant> {
+        match self.subject {
+            Subject::Variant(_, variant) => Some(variant),
+            Subject::Strategy(_) | Subject::Ordinary(_) | Subject::Library { .. } => None,
+        }
+    }
+
+    /// Returns the description of the injected fault.
+    pub fn fault(&self) -> Option<&str> {
+        match &self.workload {
+            Workload::Fault(description) => Some(description),
+            _ => None,
+        }
+    }
+
+    /// Returns the guard that the trial's name shows.
+    pub fn named_guard(&self) -> Option<Guard> {
+        Some(self.guard()).filter(|guard| *guard != Guard::None)
+    }
+
+    pub fn transactions(&self) -> Transactions {
+        self.subject.transactions()
     }
 
     /// Returns a label for the configuration: strategy, guard, batch size and booking mode.
     pub fn way(&self) -> String {
         let guard = self.named_guard();
         let guard = guard.map(|it| format!(" + {it}")).unwrap_or_default();
-        let batch = if self.batch_max > 1 {
-            format!(", batch {}", self.batch_max)
+        let batch = if self.batch_max() > 1 {
+            format!(", batch {}", self.batch_max())
         } else {
             String::new()
         };
-        let booking = if self.booking == Booking::Async {
+        let booking = if self.booking() == Booking::Async {
             ", async"
         } else {
             ""
@@ -110,13 +132,13 @@ impl Trial {
     /// of the report.
     pub fn name(&self) -> String {
         let repeat = if self.is_twin { " (again)" } else { "" };
-        let load = match self.workload() {
-            Workload::SaturationStep => format!(", {} clients", self.crowd),
+        let load = match self.workload {
+            Workload::SaturationStep => format!(", {} clients", self.load.crowd),
             Workload::Sale(Purpose::Spike) => ", spike".to_string(),
             Workload::Sale(Purpose::MapCheck) => format!(
                 ", {} units at {}/s",
-                self.stock,
-                self.rate.unwrap_or_default()
+                self.load.stock,
+                self.load.rate.unwrap_or_default()
             ),
             Workload::Latency { percent } => format!(", {percent} %"),
             Workload::WholeFlow => ", whole flow".to_string(),
@@ -127,62 +149,60 @@ impl Trial {
             | Workload::SellOut
             | Workload::Slice
             | Workload::LongSlice
-            | Workload::Expiry
-            | Workload::Fault => String::new(),
+            | Workload::Expiry { .. }
+            | Workload::Fault(_) => String::new(),
         };
         let varied = self
+            .conditions
             .varied
-            .as_ref()
             .map(|(name, value)| format!(", {name} {value}"))
             .unwrap_or_default();
-        let fault = self
-            .fault
-            .as_ref()
-            .map(|fault| format!(", {fault}"))
-            .unwrap_or_default();
-        let unpaid = if self.pay_window_s.is_some() {
-            ", unpaid"
-        } else {
-            ""
+        let ending = match &self.workload {
+            Workload::Fault(description) => format!(", {description}"),
+            Workload::Expiry { .. } => ", unpaid".to_string(),
+            _ => String::new(),
         };
-        format!("{}{repeat}{load}{varied}{fault}{unpaid}", self.way())
+        format!("{}{repeat}{load}{varied}{ending}", self.way())
     }
 
     /// Returns the number of buyers that a timed open loop schedules.
     pub fn buyers(&self) -> Option<usize> {
-        Some((self.rate? * self.lasts_ms? as f64 / 1e3).round() as usize)
+        Some((self.load.rate? * self.load.lasts_ms? as f64 / 1e3).round() as usize)
     }
 
     /// Returns the size of a sale with a fixed number of buyers.
     pub fn demand(&self) -> Option<Demand> {
         Some(Demand {
-            units: self.stock.into(),
+            units: self.load.stock.into(),
             buyers: self.buyers()? as f64,
-            buyers_per_s: self.rate?,
+            buyers_per_s: self.load.rate?,
         })
     }
 
     /// Returns whether orders share transactions. The queue batches whatever `batch_max` is.
     pub fn is_batched(&self) -> bool {
-        self.batch_max > 1 || self.booking == Booking::Async || self.is_ordinary_batch()
+        self.batch_max() > 1 || self.booking() == Booking::Async || self.is_ordinary_batch()
     }
 
     pub fn is_ordinary_batch(&self) -> bool {
-        self.variant == Some(Variant::Batch)
+        self.design() == Some(Design::BATCH)
     }
 
     /// Returns the name of the strategy, with that of the variant.
     pub fn qualified_strategy(&self) -> String {
-        self.subject().name()
+        self.subject.name()
     }
 
     /// Returns the server that the trial needs in addition to the database.
     pub fn server(&self) -> Option<Server> {
-        self.subject().server()
+        self.subject.server()
     }
 
     pub fn design(&self) -> Option<Design> {
-        self.variant?.design()
+        match self.subject {
+            Subject::Ordinary(design) => Some(design),
+            Subject::Strategy(_) | Subject::Variant(..) | Subject::Library { .. } => None,
+        }
     }
 
     /// Returns the front of an ordinary transaction.
@@ -197,7 +217,7 @@ impl Trial {
 
     /// Returns whether Redis is the only stock check.
     pub fn trusts_redis(&self) -> bool {
-        self.variant == Some(Variant::Lua)
+        self.deduction() == Some(Deduction::InsertOnly)
     }
 
     pub fn complexity(&self) -> Complexity {
@@ -208,29 +228,31 @@ impl Trial {
                 Some(Server::Zookeeper | Server::Etcd) => 3,
                 Some(Server::Redlock) => 5,
             },
-            strategy: self
+            strategy_rank: self
                 .deduction()
-                .map_or(self.kind(), |it| it.facts().ranks_as) as usize,
+                .map_or(self.strategy(), |it| it.facts().ranks_as)
+                .spec()
+                .rank,
             design: self.design(),
-            is_async: self.booking == Booking::Async,
-            batch_max: Reverse(self.batch_max),
+            is_async: self.booking() == Booking::Async,
+            batch_max: Reverse(self.batch_max()),
         }
     }
 
     pub fn has_gate(&self) -> bool {
-        self.kind().has_gate() || self.variant == Some(Variant::Gate)
+        self.strategy().has_gate() || self.variant() == Some(Variant::Gate)
     }
 
     /// Returns whether buyers take a while to pay, and some never do.
     pub fn has_checkout(&self) -> bool {
         matches!(
-            self.variant,
+            self.variant(),
             Some(Variant::DeductOnOrder | Variant::DeductOnPayment)
         )
     }
 
     pub(crate) fn deducts_on_payment(&self) -> bool {
-        self.variant == Some(Variant::DeductOnPayment)
+        self.variant() == Some(Variant::DeductOnPayment)
     }
 
     /// Returns a key that orders trials from the weakest guard to the strongest.
@@ -241,6 +263,6 @@ impl Trial {
     }
 
     pub fn has_guard(&self, guard: Guard) -> bool {
-        self.guard == guard_name(guard)
+        self.guard() == guard
     }
 }

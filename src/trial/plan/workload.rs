@@ -1,18 +1,29 @@
-//! The kind of a trial. [`Trial`] is released and cannot gain a field, so its other fields encode it.
+//! What the buyers of a trial do.
 
-use super::{Arrivals, Trial};
+use super::Arrivals;
 
-// The values of `Trial::load_percent` that are marks, and not shares of a capacity.
-const SATURATION_MARK: u8 = 100;
-const CRASH_MARK: u8 = 251;
-const STEADY_MARK: u8 = 252;
-const LONG_SLICE_MARK: u8 = 253;
-const MAP_CHECK_MARK: u8 = 254;
-const SPIKE_MARK: u8 = 255;
+/// The size of a sale, and how its buyers arrive.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Load {
+    /// The total number of units over all SKUs.
+    pub stock: u32,
+    /// The number of SKUs. Zero is treated as one.
+    pub skus: u16,
+    /// The number of concurrent clients in a closed loop.
+    pub crowd: u16,
+    /// Buyers per second in an open loop, or `None` for a closed loop.
+    pub rate: Option<f64>,
+    /// The arrival process of an open loop.
+    pub arrivals: Arrivals,
+    /// The time for which new buyers arrive. Without it, they arrive until the stock is sold out.
+    pub lasts_ms: Option<u64>,
+}
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The kind of a trial.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Workload {
     /// Clients buy a small stock, cancel and pay.
+    #[default]
     SellOut,
     /// A short closed loop, which measures a rate of the sell-out trial with the same name.
     Slice,
@@ -23,9 +34,7 @@ pub enum Workload {
     /// An open loop whose rate rises until it finds the capacity.
     Ramp,
     /// An open loop at this share of the capacity.
-    Latency {
-        percent: u8,
-    },
+    Latency { percent: u8 },
     /// An open loop at the rate that all rows of a run share.
     Steady,
     /// A process is killed inside its transaction, and another sells the rest.
@@ -34,9 +43,10 @@ pub enum Workload {
     Sale(Purpose),
     /// A sell-out with rate limits, payments and event delivery.
     WholeFlow,
-    /// Unpaid orders expire.
-    Expiry,
-    Fault,
+    /// Unpaid orders expire after this time.
+    Expiry { pay_window_s: u32 },
+    /// A fault is injected. The text describes it and its injection point.
+    Fault(String),
 }
 
 /// Why a [`Workload::Sale`] runs.
@@ -50,84 +60,32 @@ pub enum Purpose {
 }
 
 impl Workload {
-    /// Returns the value of [`Trial::load_percent`] that encodes this workload.
-    pub fn load_percent(self) -> Option<u8> {
-        match self {
-            Self::SaturationStep => Some(SATURATION_MARK),
-            Self::LongSlice => Some(LONG_SLICE_MARK),
-            Self::Steady => Some(STEADY_MARK),
-            Self::Crash => Some(CRASH_MARK),
-            Self::Latency { percent } => Some(percent),
-            Self::Sale(Purpose::Spike) => Some(SPIKE_MARK),
-            Self::Sale(Purpose::MapCheck) => Some(MAP_CHECK_MARK),
-            Self::Sale(Purpose::Own)
-            | Self::SellOut
-            | Self::Slice
-            | Self::Ramp
-            | Self::WholeFlow
-            | Self::Expiry
-            | Self::Fault => None,
-        }
-    }
-
     /// Returns whether the trial ends with its stock count, and without reading its orders.
-    pub fn is_slice(self) -> bool {
+    pub fn is_slice(&self) -> bool {
         matches!(
             self,
             Self::Slice | Self::LongSlice | Self::SaturationStep | Self::Steady
         )
     }
 
-    pub fn is_sale(self) -> bool {
+    pub fn is_sale(&self) -> bool {
         matches!(self, Self::Sale(_))
     }
 
-    pub fn is_own_sale(self) -> bool {
-        self == Self::Sale(Purpose::Own)
+    pub fn is_own_sale(&self) -> bool {
+        *self == Self::Sale(Purpose::Own)
     }
 
     /// Returns whether this is a sale that the comparison has chosen, to test its model.
-    pub fn checks_model(self) -> bool {
+    pub fn checks_model(&self) -> bool {
         self.is_sale() && !self.is_own_sale()
     }
 
     /// Returns whether this tries another load on a configuration that has a row of its own.
-    pub fn is_load_test(self) -> bool {
+    pub fn is_load_test(&self) -> bool {
         matches!(
             self,
             Self::SaturationStep | Self::Ramp | Self::Latency { .. } | Self::Steady | Self::Crash
         ) || self.checks_model()
-    }
-}
-
-impl Trial {
-    pub fn workload(&self) -> Workload {
-        if self.fault.is_some() {
-            Workload::Fault
-        } else if self.lasts_ms.is_some() {
-            self.timed_workload()
-        } else if self.load_percent == Some(CRASH_MARK) {
-            Workload::Crash
-        } else if self.is_whole_flow {
-            Workload::WholeFlow
-        } else if self.pay_window_s.is_some() {
-            Workload::Expiry
-        } else {
-            Workload::SellOut
-        }
-    }
-
-    fn timed_workload(&self) -> Workload {
-        match (self.rate, self.load_percent) {
-            (None, Some(SATURATION_MARK)) => Workload::SaturationStep,
-            (None, Some(LONG_SLICE_MARK)) => Workload::LongSlice,
-            (None, _) => Workload::Slice,
-            (Some(_), Some(STEADY_MARK)) => Workload::Steady,
-            (Some(_), Some(SPIKE_MARK)) => Workload::Sale(Purpose::Spike),
-            (Some(_), Some(MAP_CHECK_MARK)) => Workload::Sale(Purpose::MapCheck),
-            (Some(_), Some(percent)) => Workload::Latency { percent },
-            (Some(_), None) if self.arrivals == Arrivals::Stairs => Workload::Ramp,
-            (Some(_), None) => Workload::Sale(Purpose::Own),
-        }
     }
 }

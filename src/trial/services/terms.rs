@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::response::Limits;
-use crate::plan::{Trial, Variant};
+use crate::plan::{Trial, Variant, Workload};
 
 /// A payment window that outlasts any run, so that expiring orders do not disturb later trials.
 const PAY_WINDOW_S: u32 = 86_400;
@@ -17,8 +17,8 @@ pub fn sku_name(number: usize) -> String {
 
 /// Divides the trial's stock evenly among its SKUs.
 fn skus(trial: &Trial) -> Vec<Value> {
-    let count = u32::from(trial.skus.max(1));
-    let stock = |n| trial.stock / count + u32::from(n < trial.stock % count);
+    let count = u32::from(trial.load.skus.max(1));
+    let stock = |n| trial.load.stock / count + u32::from(n < trial.load.stock % count);
     (0..count)
         .map(|n| json!({"sku": sku_name(n as usize), "stock": stock(n)}))
         .collect()
@@ -26,19 +26,24 @@ fn skus(trial: &Trial) -> Vec<Value> {
 
 /// Returns the request body that creates the activity for `trial`.
 pub(super) fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
+    let pay_window_s = match trial.workload {
+        Workload::Expiry { pay_window_s } => pay_window_s,
+        _ => PAY_WINDOW_S,
+    };
     let mut terms = json!({
         "id": id,
-        "strategy": trial.strategy,
-        "batch_max": trial.batch_max,
+        "strategy": trial.strategy(),
+        "batch_max": trial.batch_max(),
         "limits": limits != Limits::Off,
-        "pay_window_s": trial.pay_window_s.unwrap_or(PAY_WINDOW_S),
-        "booking": trial.booking,
+        "pay_window_s": pay_window_s,
+        "booking": trial.booking(),
         "skus": skus(trial),
     });
-    if trial.kind().has_lock() {
-        terms["guard"] = json!(trial.guard);
-        if let Some(ttl_ms) = trial.lease_ms {
-            terms["lock"] = json!({"ttl_ms": ttl_ms, "watchdog": !trial.is_unrenewed});
+    if trial.strategy().has_lock() {
+        terms["guard"] = json!(trial.guard());
+        if let Some(ttl_ms) = trial.configuration().lease_ms {
+            terms["lock"] =
+                json!({"ttl_ms": ttl_ms, "watchdog": !trial.configuration().is_unrenewed});
         }
     }
     if let Limits::PerSku { rate_per_s } = limits {
@@ -46,7 +51,7 @@ pub(super) fn activity_terms(id: Uuid, trial: &Trial, limits: Limits) -> Value {
         terms["rate_limits"] = json!({"per_sku": {"rate_per_s": rate_per_s, "burst": burst}});
     }
 
-    match trial.variant {
+    match trial.variant() {
         Some(Variant::SkuLocks) => terms["lock"]["scope"] = json!("sku"),
         Some(Variant::Gate) => terms["gate"] = json!("redis-lua"),
         Some(Variant::DeductOnPayment) => terms["deduct"] = json!("on-payment"),

@@ -46,7 +46,7 @@ pub(super) async fn install(url: &str) -> Result<(), LabError> {
 /// Makes the triggers sleep for the `hold_ms` of the trial.
 pub(super) async fn apply(url: &str, record: &Record) -> Result<(), LabError> {
     let activity = record.activity;
-    let seconds = record.trial.hold_ms / 1e3;
+    let seconds = record.trial.conditions.hold_ms / 1e3;
     let sql = format!("INSERT INTO comparison_delay VALUES ('{activity}', {seconds})");
     execute(url, sql).await
 }

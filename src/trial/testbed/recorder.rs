@@ -63,7 +63,7 @@ impl Recorder {
     /// Copies the lock events and stock writes of a trial into its journal.
     pub(super) async fn collect(&self, record: &Record) -> Result<(), LabError> {
         let Record { trial, journal, .. } = record;
-        if trial.kind().has_lock() {
+        if trial.strategy().has_lock() {
             collect_lock_events(&self.lock_journal, record)?;
         }
 
@@ -79,7 +79,7 @@ impl Recorder {
             if trial.deducts_on_payment() && write.moved == 0 && write.was == write.became {
                 continue;
             }
-            let observer = match trial.skus {
+            let observer = match trial.load.skus {
                 ..=1 => "database".to_string(),
                 _ => sku,
             };
@@ -115,7 +115,7 @@ pub fn collect_lock_events(file: &Path, record: &Record) -> Result<(), LabError>
 
 /// Reads the events of a trial's locks from the lock journal `file`.
 pub fn lock_events(file: &Path, record: &Record) -> Result<Vec<Event>, LabError> {
-    let locks: Vec<_> = (0..record.trial.skus.into())
+    let locks: Vec<_> = (0..record.trial.load.skus.into())
         .filter_map(|sku| sku_name(sku).try_into().ok())
         .map(|sku| sku_lock_id(record.activity, &sku))
         .chain([record.activity])

@@ -14,7 +14,7 @@ use flashlock_trial::buyers::Buyers;
 use flashlock_trial::fault::{FaultTestbed, Injection, WRITE, Way};
 use flashlock_trial::journal::{Answer, Cell, EventKind, Phase};
 use flashlock_trial::lifecycle::{self, Effect, Ending, Experiment, Observation};
-use flashlock_trial::plan::Trial;
+use flashlock_trial::plan::{Configuration, Load, Subject, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::{Sale, Services};
 use flashlock_trial::testbed::Testbed;
@@ -63,13 +63,17 @@ impl<'a> Runner<'a> {
         let fault = scenario.fault.name;
         let guard = scenario.guard;
         let trial = Trial {
-            strategy: scenario.strategy.to_string(),
-            guard: guard.to_string(),
-            lease_ms: Some(self.testbed.current.lease.as_millis() as u64),
-            stock: STOCK,
-            crowd: 1,
-            batch_max: 1,
-            fault: Some(format!("{fault} at its {}", scenario.point())),
+            subject: Subject::Strategy(Configuration {
+                guard,
+                lease_ms: Some(self.testbed.current.lease.as_millis() as u64),
+                ..Configuration::plain(scenario.strategy)
+            }),
+            workload: Workload::Fault(format!("{fault} at its {}", scenario.point())),
+            load: Load {
+                stock: STOCK,
+                crowd: 1,
+                ..Load::default()
+            },
             ..Trial::default()
         };
         let prediction = Cell {

@@ -1,13 +1,14 @@
 //! The checks accept what a design permits, and still detect its anomalies.
 
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::journal::Phase;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::{Configuration, Subject, Variant};
 
 use super::*;
 
 fn violations(variant: Option<Variant>, events: &[Event]) -> String {
     let trial = Trial {
-        variant,
+        subject: Subject::of_service(Configuration::plain(StrategyKind::NoLock), variant),
         ..Trial::default()
     };
     violations_of(&trial, events)
@@ -104,7 +105,7 @@ fn a_gate_may_refuse_a_unit_only_while_a_duplicate_reserves_it() {
     assert_eq!(violations(None, &sale(45)), "S7");
 
     let redis_lua = Trial {
-        strategy: "redis-lua".to_string(),
+        subject: StrategyKind::RedisLua.into(),
         ..Trial::default()
     };
     assert_eq!(violations_of(&redis_lua, &sale(45)), "");

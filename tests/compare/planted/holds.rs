@@ -1,9 +1,10 @@
 //! Seeds overlapping holds into the history of a library.
 
+use flashlock_lab::adapter::protocol::Backend;
 use flashlock_trial::check::{Verdict, worst};
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{Event, EventKind, LockStep, Step};
-use flashlock_trial::plan::{Trial, Variant};
+use flashlock_trial::plan::{Subject, Trial};
 
 use super::stock;
 
@@ -28,8 +29,10 @@ fn exclusion(holds: &[(&str, u64, u64)]) -> (Verdict, i64) {
     }
     events.extend([stock(2), Event(99, "journal".into(), EventKind::End)]);
     let trial = Trial {
-        variant: Some(Variant::Library),
-        guard: "mine on redis".to_string(),
+        subject: Subject::Library {
+            label: "mine".to_string(),
+            backend: Backend::Redis,
+        },
         ..Trial::default()
     };
     let finding = &worst([History::new(&trial, &events)].iter())["L1"];

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::fault::{Cell, matrix};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -88,7 +89,7 @@ impl Faults {
 fn one_scenario_per_fault() -> Vec<String> {
     let mut cells = Vec::from_iter(matrix());
     // Scenarios of one strategy share a testbed, and this one needs a single small server.
-    cells.sort_by_key(|cell| cell.strategy != "redis-set-nx");
+    cells.sort_by_key(|cell| cell.strategy != StrategyKind::RedisSetNx);
 
     let chosen = LOCK_MISUSE.iter().chain(&DESIGNS);
     let mut covered: BTreeSet<_> = chosen.clone().flat_map(|it| it.split('.').next()).collect();

@@ -98,21 +98,20 @@ impl Sale {
 
     /// Writes the journal to a file in `dir` whose name starts with the strategy.
     fn write(self, dir: &Path) {
-        let trial = Trial {
-            strategy: self.strategy.to_string(),
-            guard: self.guard.to_string(),
-            block: self.block,
-            pay_window_s: self.pay_window_s,
-            lasts_ms: self.lasts_ms,
-            is_twin: self.is_a_a_run,
-            batch_max: self.batch_max,
-            varied: self.varied.map(|(name, value)| (name.to_string(), value)),
-            crowd: self.saturating.unwrap_or_default(),
-            load_percent: self.saturating.map(|_| 100),
-            fault: self.fault.map(String::from),
-            ..Trial::default()
-        };
-        self.write_as(&trial, dir);
+        let stored = serde_json::json!({
+            "strategy": self.strategy,
+            "guard": self.guard,
+            "block": self.block,
+            "pay_window_s": self.pay_window_s,
+            "lasts_ms": self.lasts_ms,
+            "is_twin": self.is_a_a_run,
+            "batch_max": self.batch_max,
+            "varied": self.varied,
+            "crowd": self.saturating.unwrap_or_default(),
+            "load_percent": self.saturating.map(|_| 100),
+            "fault": self.fault,
+        });
+        self.write_as(&serde_json::from_value(stored).unwrap(), dir);
     }
 
     fn write_as(self, trial: &Trial, dir: &Path) {

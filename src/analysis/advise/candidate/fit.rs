@@ -75,7 +75,7 @@ impl<'a> Candidate<'a> {
     pub(crate) fn assess(&self) -> Assessment<'a> {
         let measured = self.assess_measured_code();
         if self.row.trial.transactions() == Transactions::Flashlock
-            || self.row.trial.workload().is_own_sale()
+            || self.row.trial.workload.is_own_sale()
         {
             return measured;
         }
@@ -97,7 +97,7 @@ impl<'a> Candidate<'a> {
 
     /// Judges the code that the run measured, which for an ordinary design is not the reader's.
     pub(crate) fn assess_measured_code(&self) -> Assessment<'a> {
-        if self.row.trial.workload().is_own_sale() {
+        if self.row.trial.workload.is_own_sale() {
             let is_same = self.requirements.differences_from_sale(self.run).is_empty()
                 && !self.is_other_deployment()
                 && self.is_no_slower_than(self.row);
@@ -220,7 +220,7 @@ impl<'a> Candidate<'a> {
     pub(super) fn own_time_s(&self, rtt_ms: f64) -> f64 {
         let transactions = if self.row.is_batched() { 2.0 } else { 1.0 };
         let delay_ms = transactions * self.round_trips(self.has_standby()).total * rtt_ms;
-        (delay_ms + self.measured().trial.hold_ms + self.unmeasured_work_ms()) / 1e3
+        (delay_ms + self.measured().trial.conditions.hold_ms + self.unmeasured_work_ms()) / 1e3
     }
 
     /// Returns whether it sells its units in time, although buyers may give up.
@@ -249,7 +249,7 @@ impl<'a> Candidate<'a> {
 
         // Once buyers give up, the p99 is only their patience, so the time to sell out counts too.
         let sold_share =
-            sale.figure("units_sold").unwrap_or_default() / f64::from(sale.trial.stock.max(1));
+            sale.figure("units_sold").unwrap_or_default() / f64::from(sale.trial.load.stock.max(1));
         let selling_s = sell_out_s(sale).unwrap_or(SALE_LIMIT.as_secs_f64() / sold_share);
         let distance_s = waits.longest_s() + if is_served { 0.0 } else { selling_s };
         Assessment {
@@ -276,7 +276,7 @@ impl<'a> Candidate<'a> {
 
     fn real_sales(&self) -> impl Iterator<Item = &'a Row> {
         self.run.loads().iter().filter(|sale| {
-            sale.trial.workload().checks_model()
+            sale.trial.workload.checks_model()
                 && sale.has_configuration_of(self.row)
                 && !sale.is_disturbed
                 && !self.is_other_deployment()

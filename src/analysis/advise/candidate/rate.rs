@@ -111,7 +111,7 @@ impl Candidate<'_> {
     /// Returns the reader's products for each one of the run.
     pub(super) fn products_ratio(&self) -> f64 {
         self.requirements.skus.map_or(1.0, |skus| {
-            f64::from(skus) / f64::from(self.measured().trial.skus.max(1))
+            f64::from(skus) / f64::from(self.measured().trial.load.skus.max(1))
         })
     }
 
@@ -121,7 +121,7 @@ impl Candidate<'_> {
         let processes = self.requirements.processes.map_or(1.0, |count| {
             f64::from(count) / self.measured().processes.max(1) as f64
         });
-        let split = match self.row.trial.batch_max {
+        let split = match self.row.trial.batch_max() {
             _ if self.row.trial.is_ordinary_batch() => processes * self.products_ratio(),
             ..=1 => 1.0,
             _ => processes,
@@ -158,7 +158,7 @@ impl Candidate<'_> {
 
     /// Returns whether the reader has more products, less work under the lock, or no standby.
     pub(super) fn is_easier_than_measured(&self) -> bool {
-        self.requirements.skus > Some(self.measured().trial.skus.max(1))
+        self.requirements.skus > Some(self.measured().trial.load.skus.max(1))
             || self.unmeasured_hold_ms() < 0.0
             || (self.requirements.replicated == Some(false) && self.run.is_replicated())
     }
@@ -166,7 +166,7 @@ impl Candidate<'_> {
     fn unmeasured_hold_ms(&self) -> f64 {
         self.requirements
             .hold_ms
-            .map_or(0.0, |ms| ms - self.measured().trial.hold_ms)
+            .map_or(0.0, |ms| ms - self.measured().trial.conditions.hold_ms)
     }
 
     fn unmeasured_statements(&self) -> f64 {
@@ -308,7 +308,7 @@ impl Candidate<'_> {
 
     /// Returns how many batches run concurrently.
     fn queues(&self, processes: usize) -> f64 {
-        (processes.max(1) * usize::from(self.measured().trial.skus).clamp(1, CONNECTIONS_MAX))
+        (processes.max(1) * usize::from(self.measured().trial.load.skus).clamp(1, CONNECTIONS_MAX))
             as f64
     }
 

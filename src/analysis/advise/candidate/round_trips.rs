@@ -23,7 +23,7 @@ impl Candidate<'_> {
     /// A commit that waits for a standby takes one more.
     pub(super) fn round_trips(&self, has_standby: bool) -> RoundTrips {
         let trial = &self.row.trial;
-        let (total, exclusive) = match (trial.deduction(), trial.kind()) {
+        let (total, exclusive) = match (trial.deduction(), trial.strategy()) {
             (Some(Deduction::UpdateFirst | Deduction::Buckets), _) => (4.0, 3.0),
             (Some(Deduction::UpdateLast | Deduction::Batch), _) => (4.0, 1.0),
             (Some(Deduction::ForUpdate | Deduction::Version), _) => (5.0, 4.0),
@@ -72,12 +72,12 @@ impl Candidate<'_> {
             Some(Contention::Commit | Contention::Batch) => (extra, 0.0),
             None => (0.0, 0.0),
         };
-        let (batch, per_process) = match trial.batch_max {
+        let (batch, per_process) = match trial.batch_max() {
             _ if trial.is_ordinary_batch() => (THREADS as f64, 1),
             ..=1 => (1.0, CONNECTIONS_MAX),
             size => (size as f64, BATCHES_PER_PROCESS),
         };
-        let rows = if trial.kind() == StrategyKind::DbBuckets {
+        let rows = if trial.strategy() == StrategyKind::DbBuckets {
             BUSY_BUCKETS_MIN
         } else {
             1.0

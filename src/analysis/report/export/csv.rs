@@ -4,6 +4,7 @@ use std::io;
 
 use flashlock_lab::server::Database;
 use flashlock_service::domain::activity::Booking;
+use flashlock_service::domain::strategy::StrategyKind;
 use serde::{Serialize, Serializer};
 
 use super::json::array_of;
@@ -14,7 +15,7 @@ struct Record<'a> {
     /// The array of `report.json` that the row belongs to.
     group: &'static str,
     name: Inert<'a>,
-    strategy: Inert<'a>,
+    strategy: StrategyKind,
     guard: Inert<'a>,
     booking: Booking,
     batch_max: u16,
@@ -44,15 +45,16 @@ impl Serialize for Inert<'_> {
 pub(in crate::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     for row in run.rows() {
+        let guard = row.trial.stored_guard();
         for (metric, value) in &row.figures {
             writer.serialize(Record {
                 group: array_of(row),
                 name: Inert(&row.name),
-                strategy: Inert(&row.trial.strategy),
-                guard: Inert(&row.trial.guard),
-                booking: row.trial.booking,
-                batch_max: row.trial.batch_max,
-                database: row.trial.database,
+                strategy: row.trial.strategy(),
+                guard: Inert(&guard),
+                booking: row.trial.booking(),
+                batch_max: row.trial.batch_max(),
+                database: row.trial.conditions.database,
                 fault: row.scenario.as_ref().map(|scenario| Inert(&scenario.name)),
                 oversold: row.oversold_units(),
                 metric,

@@ -62,7 +62,7 @@ pub(super) fn array_of(row: &Row) -> &'static str {
 }
 
 fn array_of_load(row: &Row) -> &'static str {
-    match (row.trial.workload(), row.trial.subject().listing()) {
+    match (&row.trial.workload, row.trial.subject.listing()) {
         (Workload::Sale(Purpose::MapCheck), _) => "map_checks",
         (Workload::Sale(Purpose::Spike), _) => "spike",
         (Workload::Steady, _) => "latency",
@@ -132,7 +132,7 @@ fn map_cell(cell: &MapCell) -> Json {
 fn model(run: &Run, row: &Row) -> Option<Json> {
     let model = run
         .model(row)
-        .filter(|_| row.trial.varied.is_none() && row.is_candidate())?;
+        .filter(|_| row.trial.conditions.varied.is_none() && row.is_candidate())?;
     let errors: Json = run
         .conditions()
         .into_iter()
@@ -191,16 +191,16 @@ fn result(run: &Run, row: &Row) -> Json {
         .map(|saturation| {
             json!({
                 "rate_per_s": saturation.rate.value,
-                "clients": saturation.row.trial.crowd,
+                "clients": saturation.row.trial.load.crowd,
                 "is_lower_bound": saturation.is_lower_bound,
             })
         });
     let summary = json!({
-        "strategy": row.trial.strategy,
-        "database": row.trial.database,
-        "guard": row.trial.guard,
-        "booking": row.trial.booking,
-        "batch_max": row.trial.batch_max,
+        "strategy": row.trial.strategy(),
+        "database": row.trial.conditions.database,
+        "guard": row.trial.stored_guard(),
+        "booking": row.trial.booking(),
+        "batch_max": row.trial.batch_max(),
         "selling_rate_per_s": row.throughput(),
         "time_to_sell_out_s": row.figure("time_to_sell_out_s"),
         "answers_per_s_after": row.figure("answers_per_s_after"),
@@ -259,8 +259,8 @@ fn scenario(row: &Row) -> Option<Json> {
     let id = row.scenario_id()?;
     Some(json!({
         "cell": scenario.name,
-        "strategy": row.trial.strategy,
-        "variant": row.trial.variant,
+        "strategy": row.trial.strategy(),
+        "variant": row.trial.variant().map(|it| it.to_string()),
         "fault": id.fault,
         "point": id.point,
         "guard": if row.kind().has_lock() { id.guard } else { "–" },

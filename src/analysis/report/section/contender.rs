@@ -4,7 +4,7 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Status};
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Variant, Workload};
+use flashlock_trial::plan::{Design, Subject, Workload};
 
 use super::entry::{Entry, entries, label};
 use super::{locks, ordinary};
@@ -15,7 +15,7 @@ use crate::run::{Row, Run};
 const USUAL_STRATEGIES: [StrategyKind; 2] =
     [StrategyKind::DbConditionalUpdate, StrategyKind::RedisLua];
 /// The guide's two recipes, and the lock that they replace.
-const USUAL_DESIGNS: [Variant; 3] = [Variant::UpdateLast, Variant::Batch, Variant::RedisLock];
+const USUAL_DESIGNS: [Design; 3] = [Design::UPDATE_LAST, Design::BATCH, Design::REDIS_LOCK];
 
 /// One design, with its measurements under the summary's condition.
 pub(super) struct Contender<'a> {
@@ -41,7 +41,7 @@ pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Con
     let designs = ordinary::fastest_first(run).into_iter();
     let designs = designs.map(|(row, measured)| own_code(measured, design_safety(run, row)));
     let libraries = locks::ordered(run).into_iter();
-    let libraries = libraries.filter(|row| row.trial.subject().is_library());
+    let libraries = libraries.filter(|row| row.trial.subject.is_library());
     let libraries = libraries.map(|row| own_code(row, locks::safety(run, row)));
 
     let mut contenders = Vec::from_iter(designs.chain(libraries));
@@ -57,12 +57,13 @@ pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Con
 }
 
 fn is_usual(run: &Run, row: &Row, recommended: Option<&Row>) -> bool {
-    let is_usual = match row.trial.variant {
-        Some(design) => USUAL_DESIGNS.contains(&design),
-        None => row.kind().has_lock() || USUAL_STRATEGIES.contains(&row.kind()),
+    let is_usual = match row.trial.subject {
+        Subject::Ordinary(design) => USUAL_DESIGNS.contains(&design),
+        Subject::Strategy(_) => row.kind().has_lock() || USUAL_STRATEGIES.contains(&row.kind()),
+        Subject::Variant(..) | Subject::Library { .. } => false,
     };
-    (is_usual && row.trial.booking == Booking::Sync)
-        || row.trial.subject().is_library()
+    (is_usual && row.trial.booking() == Booking::Sync)
+        || row.trial.subject.is_library()
         || run.with_workload(row, Workload::Steady).is_some()
         || recommended.is_some_and(|it| it.has_configuration_of(row))
 }

@@ -53,7 +53,7 @@ pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
         .chain(outage::headings());
     let cells = rows.iter().map(|row| {
         let names = [
-            Cell::text(row.trial.strategy.as_str()),
+            Cell::text(row.trial.strategy().to_string()),
             Cell::Text(servers(run, row)),
         ];
         names.into_iter().chain(outage::cells(run, row)).collect()
@@ -106,7 +106,7 @@ fn cells(run: &Run, row: &Row) -> Vec<Cell> {
     let measured = run.at(row, run.headline_condition());
     let unbatched = measured.filter(|row| !row.trial.is_batched());
     let mut cells = vec![
-        Cell::text(row.trial.strategy.as_str()),
+        Cell::text(row.trial.strategy().to_string()),
         unbatched
             .and_then(Row::throughput)
             .map_or_else(not_run, Cell::Rate),
@@ -137,8 +137,9 @@ fn servers(run: &Run, row: &Row) -> Text {
 /// Notes if the faults ran under another condition than the summary's, as in a sweep, which does not repeat them.
 fn other_condition(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
-    let differs =
-        |fault: &Row| condition.0.is_some() && condition.rtt_ms() != Some(fault.trial.rtt_ms);
+    let differs = |fault: &Row| {
+        condition.0.is_some() && condition.rtt_ms() != Some(fault.trial.conditions.rtt_ms)
+    };
     run.faults()
         .iter()
         .any(differs)
@@ -149,7 +150,7 @@ fn other_condition(run: &Run) -> Option<Text> {
 fn use_cases(rows: &[&Row]) -> Section {
     let rows = rows.iter().map(|row| {
         vec![
-            Cell::text(row.trial.strategy.as_str()),
+            Cell::text(row.trial.strategy().to_string()),
             Cell::Text(by_id::mechanism(row.kind())),
             Cell::Text(by_id::use_case(row.kind())),
         ]

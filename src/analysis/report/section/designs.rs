@@ -8,7 +8,7 @@ use flashlock_trial::metrics::CHECKOUT;
 use super::decision::rate_cell;
 use super::performance::{comparison_cells, metrics_table};
 use crate::by_id;
-use crate::run::{Design, Run};
+use crate::run::{Alternative, Run};
 
 pub(super) fn sections(run: &Run) -> Vec<Section> {
     let (checkouts, others): (Vec<_>, Vec<_>) = run
@@ -22,7 +22,7 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
     sections
 }
 
-fn performance(run: &Run, designs: &[Design]) -> Section {
+fn performance(run: &Run, designs: &[Alternative]) -> Section {
     let metrics = ["selling_rate_per_s", "booked_p50_ms"].map(by_id::metric);
     let mut headings = vec![text!("designs-baseline")];
     for metric in metrics {
@@ -36,7 +36,7 @@ fn performance(run: &Run, designs: &[Design]) -> Section {
     ]);
 
     let rows = designs.iter().map(
-        |Design {
+        |Alternative {
              row,
              baseline,
              purpose,
@@ -65,10 +65,10 @@ fn performance(run: &Run, designs: &[Design]) -> Section {
     )
 }
 
-fn deduction(design: &Design) -> Section {
+fn deduction(design: &Alternative) -> Section {
     let load = text!(
         "deduct-note",
-        stock = u64::from(design.row.trial.stock),
+        stock = u64::from(design.row.trial.load.stock),
         every = u64::from(NON_PAYER_EVERY),
         ms = CHECKOUT_TIME.as_millis() as u64
     );

@@ -25,7 +25,7 @@ pub(super) fn entries(run: &Run) -> Vec<Entry<'_>> {
         |row: &&Row| row.is_candidate() || (row.is_control() && row.has_guard(Guard::None));
     let mut rows: Vec<_> = run.results().iter().filter(is_shown).collect();
     let names = distinct(rows.iter().copied().map(label));
-    rows.sort_by_key(|row| Reverse((row.trial.guard_strength(), row.trial.batch_max)));
+    rows.sort_by_key(|row| Reverse((row.trial.guard_strength(), row.trial.batch_max())));
     let entry = |name: Text| Entry {
         run,
         rows: rows
@@ -70,7 +70,7 @@ impl<'a> Entry<'a> {
         let paused = || {
             run.faults().iter().find(|it| {
                 it.kind() == self.rows[0].kind()
-                    && it.trial.variant.is_none()
+                    && it.trial.subject.is_strategy()
                     && it.has_guard(guard)
             })
         };

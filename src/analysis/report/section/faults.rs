@@ -84,14 +84,14 @@ fn totals_row(run: &Run, strategy: &Row) -> Vec<Cell> {
 
 fn in_matrix_order(run: &Run) -> Vec<&Row> {
     let mut rows: Vec<_> = run.faults().iter().collect();
-    rows.sort_by_cached_key(|row| (row.matrix_position(), row.trial.variant));
+    rows.sort_by_cached_key(|row| (row.matrix_position(), row.trial.variant()));
     rows
 }
 
 /// Returns one scenario for each strategy and guard, in the usual order of strategies.
 fn strategies(run: &Run) -> Vec<&Row> {
     let mut rows: Vec<_> = run.faults().iter().collect();
-    rows.sort_by_key(|row| (row.kind() as usize, row.trial.variant, row.trial.way()));
+    rows.sort_by_key(|row| (row.kind().spec().rank, row.trial.variant(), row.trial.way()));
     rows.dedup_by_key(|row| row.strategy_label());
     rows
 }
@@ -237,8 +237,8 @@ fn featured(run: &Run) -> Vec<&str> {
     {
         let fenced = run.faults().iter().find(|row| {
             row.kind() == oversold.kind()
-                && row.trial.variant == oversold.trial.variant
-                && row.trial.fault == oversold.trial.fault
+                && row.trial.variant() == oversold.trial.variant()
+                && row.trial.fault() == oversold.trial.fault()
                 && row.has_guard(Guard::Fence)
         });
         if let Some(fenced) = fenced {

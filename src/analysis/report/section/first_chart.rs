@@ -4,7 +4,7 @@ use flashlock_document::citation::version;
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Bar, Chart, Panel};
 use flashlock_service::domain::activity::Guard;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::Design;
 
 use super::contender::{Contender, Group};
 use super::rates::{bar, plot, titled};
@@ -70,7 +70,7 @@ fn own_batching(run: &Run, contenders: &[Contender]) -> Panel {
     let mut bars = batched_bars(run, own_code);
     if !bars.is_empty() {
         bars.extend(contenders.iter().find_map(|it| {
-            let is_update = |row: &&Row| row.trial.variant == Some(Variant::UpdateLast);
+            let is_update = |row: &&Row| row.trial.design() == Some(Design::UPDATE_LAST);
             bar_of(run, it, it.unbatched.filter(is_update)?)
         }));
     }
@@ -86,7 +86,7 @@ fn batched_bars<'a>(run: &Run, contenders: impl Iterator<Item = &'a Contender<'a
 }
 
 fn bar_of(run: &Run, contender: &Contender, row: &Row) -> Option<Bar> {
-    if row.trial.subject().is_library() && !locks::has_passed(run, row) {
+    if row.trial.subject.is_library() && !locks::has_passed(run, row) {
         return None;
     }
     Some(Bar {

@@ -6,7 +6,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Conclusion, format_number};
 use flashlock_trial::check::Verdict;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::plan::Design;
 
 use super::rates::rate;
 use crate::run::{Row, Run, Standing};
@@ -63,19 +63,19 @@ fn under_lock(run: &Run) -> u16 {
 
 /// Returns `update-last` and the fastest lock around an ordinary transaction, if their checks have passed.
 fn rivals(run: &Run) -> Option<(&Row, &Row)> {
-    let design = |variant| {
+    let design = |design: Design| {
         let row = run
             .ordinary()
-            .find(|it| it.trial.variant == Some(variant))?;
+            .find(|it| it.trial.design() == Some(design))?;
         run.at(row, run.headline_condition())
     };
     let has_passed = |row: &&Row| rate(row) > 0.0 && run.lock_verdict(row) == Verdict::Ok;
     let locks = run
         .libraries()
         .into_iter()
-        .chain(design(Variant::RedisLock));
+        .chain(design(Design::REDIS_LOCK));
     let fastest = locks
         .filter(has_passed)
         .max_by(|a, b| rate(a).total_cmp(&rate(b)));
-    design(Variant::UpdateLast).filter(has_passed).zip(fastest)
+    design(Design::UPDATE_LAST).filter(has_passed).zip(fastest)
 }

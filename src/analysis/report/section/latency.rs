@@ -28,7 +28,7 @@ pub(super) fn saturation(run: &Run) -> Option<Section> {
         Some(Cell::Text(text!(
             "saturation-cell",
             rate = format!("{bound}{}", format_number(saturation.rate.value)),
-            clients = format_number(saturation.row.trial.crowd.into())
+            clients = format_number(saturation.row.trial.load.crowd.into())
         )))
     };
 
@@ -75,7 +75,7 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
     let mut rows = Vec::new();
 
     for row in main_rows() {
-        let at_fixed_rate = row.trial.rate.map(|_| row);
+        let at_fixed_rate = row.trial.load.rate.map(|_| row);
         for load in at_fixed_rate
             .into_iter()
             .chain(run.under_load(row, TYPICAL_LOAD_PERCENT))

@@ -153,7 +153,7 @@ pub(super) fn ordered(run: &Run) -> Vec<&Row> {
     let mut rows = run.lock_rows();
     if !run.is_partial() {
         rows.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
-        rows.sort_by_key(|row| !row.trial.subject().is_library());
+        rows.sort_by_key(|row| !row.trial.subject.is_library());
     }
     rows
 }
@@ -247,7 +247,7 @@ fn waits_table(run: &Run) -> Table {
     let mut rows = ordered(run);
     rows.retain(|row| row.failure().is_none() && row.slices > 0);
     let rows = rows.into_iter().map(|row| {
-        let backend = match row.trial.subject() {
+        let backend = match row.trial.subject {
             Subject::Library { backend, .. } => Cell::text(backend.to_string()),
             Subject::Strategy(_) | Subject::Variant(..) | Subject::Ordinary(_) => Cell::Missing,
         };

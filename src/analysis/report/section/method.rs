@@ -28,8 +28,8 @@ pub(super) fn method(run: &Run) -> Section {
             "validity-control-result",
             count = row.oversold_in,
             total = row.trials,
-            sold = i64::from(row.trial.stock) + row.oversold_units(),
-            stock = i64::from(row.trial.stock)
+            sold = i64::from(row.trial.load.stock) + row.oversold_units(),
+            stock = i64::from(row.trial.load.stock)
         ))
     });
     let a_a_ratio = Cell::value(run.a_a_ratio(run.headline_condition()));
@@ -66,7 +66,7 @@ pub(super) fn method(run: &Run) -> Section {
     if run.has_slices() {
         note.insert(0, text!("method-slices"));
     }
-    if run.plan.rate.is_some() && control.is_some_and(|row| row.trial.rate.is_none()) {
+    if run.plan.rate.is_some() && control.is_some_and(|row| row.trial.load.rate.is_none()) {
         note.push(text!("method-closed-control"));
     }
     if run.plan.is_selective() {

@@ -294,7 +294,7 @@ fn chart(run: &Run) -> Option<Chart> {
 /// Lists the failures that the design of `row` does not prevent.
 fn risks(run: &Run, row: &Row) -> Text {
     let mut risks = vec![text!("risk-standby")];
-    if row.trial.booking == Booking::Async {
+    if row.trial.booking() == Booking::Async {
         risks.push(text!("risk-queue"));
     }
     if row.trial.has_gate() {

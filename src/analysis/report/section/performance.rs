@@ -3,6 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table};
 use flashlock_trial::metrics::{ANSWERS, COST, FLOW, Metric, SPEED, refusal};
+use flashlock_trial::plan::Workload;
 
 use crate::by_id;
 use crate::run::{Condition, Incomparable, Row, Run, Standing};
@@ -11,7 +12,7 @@ use crate::run::{Condition, Incomparable, Row, Run, Standing};
 pub(super) fn throughput(run: &Run) -> Option<Section> {
     let rows: Vec<_> = run
         .choices()
-        .filter(|row| row.trial.rate.is_none())
+        .filter(|row| row.trial.load.rate.is_none())
         .collect();
     let reference = run.a_a_run(Condition::BASE).filter(|_| !run.is_partial());
 
@@ -104,7 +105,7 @@ pub(super) fn whole_flow(run: &Run) -> Option<Section> {
     let rows: Vec<_> = run
         .loads()
         .iter()
-        .filter(|row| row.trial.is_whole_flow)
+        .filter(|row| row.trial.workload == Workload::WholeFlow)
         .collect();
     let table = metrics_table(FLOW, &rows);
     (!rows.is_empty()).then(|| Section::new(text!("flow-title"), text!("flow-note"), table))
@@ -157,7 +158,7 @@ fn metrics_row(metrics: &[Metric], row: &Row) -> Vec<Cell> {
     }
 
     // Such a sale has a metric for the units that it sold.
-    if row.trial.workload().is_sale() {
+    if row.trial.workload.is_sale() {
         sold_out.clear();
     }
 

@@ -26,7 +26,7 @@ pub(super) fn speed_cell(run: &Run, row: Option<&Row>) -> Cell {
         Some(row) if is_open_loop(run) => {
             starred(row.figure("booked_p50_ms"), run.is_processor_bound(row))
         }
-        Some(row) if row.trial.subject().is_library() => starred(
+        Some(row) if row.trial.subject.is_library() => starred(
             row.throughput().map(|it| it.value),
             run.is_processor_bound(row),
         ),
@@ -81,7 +81,7 @@ pub(super) fn bar(run: &Run, row: &Row, label: Text) -> Option<Bar> {
         label,
         orders_per_s: row.throughput()?,
         p99_ms: None,
-        is_lock: row.trial.subject().is_library() || kind.unwrap_or(row.kind()).has_lock(),
+        is_lock: row.trial.subject.is_library() || kind.unwrap_or(row.kind()).has_lock(),
         is_unsafe: matches!(
             safety_problem(run, row),
             Some(Cell::Status {

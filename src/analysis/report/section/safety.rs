@@ -59,7 +59,7 @@ pub(super) fn invariants(run: &Run) -> Section {
 
 /// Saturation, latency and sweep trials are numerous, so they are listed only if they did not pass.
 fn is_listed(row: &Row) -> bool {
-    let is_numerous = row.trial.workload().is_load_test() || row.trial.varied.is_some();
+    let is_numerous = row.trial.workload.is_load_test() || row.trial.conditions.varied.is_some();
     !is_numerous || row.worst() >= Verdict::Unknown
 }
 
@@ -67,10 +67,10 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
     // Unless the control oversold under the same load, that may be too weak to expose races in an
     // unguarded lock.
     let is_unproven = overselling_control
-        .is_none_or(|control| control.trial.rate != row.trial.rate)
+        .is_none_or(|control| control.trial.load.rate != row.trial.load.rate)
         && row.is_unguarded_lock()
         && !row.is_control()
-        && row.trial.fault.is_none();
+        && row.trial.fault().is_none();
 
     let mut cells = vec![Cell::Text(row.label())];
     for check in all_checks() {

@@ -49,22 +49,22 @@ pub(super) fn statement_with_load(run: &Run, conditions: &[Condition], load: Vec
 /// States the exception to the run's number of clients.
 pub(super) fn batch_clients(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
-    let usual = representatives(run, &[condition]).first()?.trial.crowd;
+    let usual = representatives(run, &[condition]).first()?.trial.load.crowd;
     let others = run
         .rows_at(condition)
-        .filter(|it| it.trial.crowd > usual && it.trial.rate.is_none());
+        .filter(|it| it.trial.load.crowd > usual && it.trial.load.rate.is_none());
     let trial = &others
         .min_by_key(|row| Reverse(row.trial.transactions()))?
         .trial;
     Some(match trial.transactions() {
-        Transactions::Ordinary => text!("ordinary-batch-clients", count = trial.crowd),
-        Transactions::Flashlock => text!("batched-clients", count = trial.crowd),
+        Transactions::Ordinary => text!("ordinary-batch-clients", count = trial.load.crowd),
+        Transactions::Flashlock => text!("batched-clients", count = trial.load.crowd),
     })
 }
 
 /// Says that a chart's transactions are not those of its async `rows`, if it has any.
 pub(super) fn async_exception<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Option<Text> {
-    rows.any(|row| row.trial.booking == Booking::Async)
+    rows.any(|row| row.trial.booking() == Booking::Async)
         .then(|| text!("chart-async"))
 }
 
@@ -91,9 +91,12 @@ pub(in crate::report) fn deployment(run: &Run, conditions: &[Condition]) -> Vec<
     };
     let added_ms = |row: &Row| run.added_rtt_ms(Condition::of(row));
     facts.extend(above(0.0, &added_ms).map(|ms| text!("setup-rtt", ms = ms)));
-    facts.extend(above(0.0, &|row| row.trial.hold_ms).map(|ms| text!("setup-hold", ms = ms)));
     facts.extend(
-        above(1.0, &|row| row.trial.skus.into()).map(|count| text!("setup-skus", count = count)),
+        above(0.0, &|row| row.trial.conditions.hold_ms).map(|ms| text!("setup-hold", ms = ms)),
+    );
+    facts.extend(
+        above(1.0, &|row| row.trial.load.skus.into())
+            .map(|count| text!("setup-skus", count = count)),
     );
     facts
 }
@@ -101,16 +104,16 @@ pub(in crate::report) fn deployment(run: &Run, conditions: &[Condition]) -> Vec<
 pub(in crate::report) fn load(run: &Run, conditions: &[Condition]) -> Vec<Text> {
     let rows = representatives(run, conditions);
     let mut facts = Vec::new();
-    match rows.first().and_then(|row| row.trial.rate) {
+    match rows.first().and_then(|row| row.trial.load.rate) {
         Some(rate) => facts.push(text!("setup-rate", rate = format_number(rate))),
         None => facts.extend(
-            values(&rows, |row| row.trial.crowd.into())
+            values(&rows, |row| row.trial.load.crowd.into())
                 .map(|count| text!("setup-clients", count = count)),
         ),
     }
     if run.varied_parameter() == Some(Parameter::Stock) {
         facts.extend(
-            values(&rows, |row| row.trial.stock.into())
+            values(&rows, |row| row.trial.load.stock.into())
                 .map(|count| text!("setup-stock", count = count)),
         );
     }
@@ -181,8 +184,8 @@ fn representatives<'a>(run: &'a Run, conditions: &[Condition]) -> Vec<&'a Row> {
             (
                 row.failure().is_some(),
                 row.is_control(),
-                row.trial.variant.is_some(),
-                row.trial.crowd,
+                !row.trial.subject.is_strategy(),
+                row.trial.load.crowd,
             )
         })
     };

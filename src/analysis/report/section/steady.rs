@@ -19,7 +19,7 @@ fn loads(run: &Run) -> Vec<&Row> {
 
 /// Returns the arrival rate, which all rows of a run share.
 pub(super) fn rate(run: &Run) -> Option<String> {
-    loads(run).first()?.trial.rate.map(format_number)
+    loads(run).first()?.trial.load.rate.map(format_number)
 }
 
 /// Returns the p99 of a row that sustained the steady load.

@@ -37,7 +37,6 @@ fn default_count(run: &Run) -> usize {
 }
 
 fn is_in_first_matrix(cell: &Cell) -> bool {
-    let is_other_design =
-        cell.variant().is_some() || cell.strategy.parse() == Ok(StrategyKind::DbBuckets);
+    let is_other_design = cell.variant().is_some() || cell.strategy == StrategyKind::DbBuckets;
     !is_other_design && FIRST_FAULTS.split(' ').any(|name| name == cell.fault.name)
 }

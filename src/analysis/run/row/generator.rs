@@ -20,11 +20,11 @@ const SCHEDULE_SLIP_MS: f64 = 100.0;
 
 impl Row {
     /// Returns whether the load generator, rather than the service, limited the results.
-    pub(crate) fn is_client_bound(&self) -> bool {
-        let workload = self.trial.workload();
+    pub fn is_client_bound(&self) -> bool {
+        let workload = &self.trial.workload;
         // Near saturation, requests are always sent late, so the delay is not evidence there.
         let is_near_saturation = match workload {
-            Workload::Latency { percent } => percent > TYPICAL_LOAD_PERCENT,
+            Workload::Latency { percent } => *percent > TYPICAL_LOAD_PERCENT,
             Workload::Steady => false,
             other => other.is_slice() || other.is_load_test(),
         };
@@ -35,7 +35,7 @@ impl Row {
     }
 
     fn has_slipped(&self) -> bool {
-        let arrivals_ms = self.trial.lasts_ms.unwrap_or_default() as f64;
+        let arrivals_ms = self.trial.load.lasts_ms.unwrap_or_default() as f64;
         let slip_max_ms = SCHEDULE_SLIP_MS.max(arrivals_ms * SCHEDULE_SLIP_SHARE_MAX);
         self.exceeds("late_p99_ms", slip_max_ms)
     }
@@ -79,7 +79,7 @@ mod tests {
             "figures": figures, "checks": {}, "trials": 1, "oversold_in": 0, "sold_out_in": 1, "void": 0,
         });
         let row: StoredRow = serde_json::from_value(row).unwrap();
-        row.restore(false, Verdict::Ok).unwrap().is_client_bound()
+        row.restore(false, Verdict::Ok).is_client_bound()
     }
 
     #[test]

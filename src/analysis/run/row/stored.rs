@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use flashlock_document::Value;
-use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::{Finding, Verdict, checks_of};
 use flashlock_trial::plan::Trial;
 use flashlock_trial::{journal, metrics};
@@ -45,16 +44,7 @@ struct StoredValue {
 }
 
 impl StoredRow {
-    /// Fails if the strategy is unknown, because the row would pass for the control.
-    pub(in crate::run) fn restore(
-        mut self,
-        is_remote: bool,
-        omitted: Verdict,
-    ) -> Result<Row, String> {
-        if self.trial.strategy.parse::<StrategyKind>().is_err() {
-            return Err(format!("unknown strategy {:?}", self.trial.strategy));
-        }
-
+    pub(in crate::run) fn restore(mut self, is_remote: bool, omitted: Verdict) -> Row {
         let names = || metrics::all().map(|metric| metric.name);
         let figures = names().filter_map(|name| {
             let StoredValue { value, interval } = self.figures.remove(name)?;
@@ -73,7 +63,7 @@ impl StoredRow {
             })
             .collect();
 
-        Ok(Row {
+        Row {
             figures: figures.collect(),
             samples: samples.collect(),
             descriptions: checks
@@ -86,7 +76,7 @@ impl StoredRow {
             sold_out_in: self.sold_out_in,
             void: self.void,
             retries: 0,
-            product: self.trial.database.into(),
+            product: self.trial.conditions.database.into(),
             group: Group::default(),
             slices: self.slices,
             is_disturbed: self.void > 0,
@@ -103,13 +93,13 @@ impl StoredRow {
             damaged_journals: Vec::new(),
             processes: self
                 .processes
-                .or(self.trial.processes.map(usize::from))
+                .or(self.trial.conditions.processes.map(usize::from))
                 .unwrap_or(PROCESSES),
             is_remote,
             sales_curve: Vec::new(),
             name: self.name,
             trial: self.trial,
-        })
+        }
     }
 }
 

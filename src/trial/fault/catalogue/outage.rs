@@ -123,7 +123,7 @@ pub const NODE_FREEZE: Fault = Fault {
 /// Returns the options with which the lock servers of `cell` differ from the lab's usual ones. Other
 /// scenarios need a short tick, so that a session expires before the held statement times out.
 pub(in crate::fault) fn server_options(cell: &Cell) -> Option<String> {
-    (cell.is_outage() && cell.strategy == <&str>::from(Zookeeper)).then(|| {
+    (cell.is_outage() && cell.strategy == Zookeeper).then(|| {
         format!(
             "tickTime={} syncLimit={ZOOKEEPER_SYNC_LIMIT}",
             ZOOKEEPER_TICK.as_millis()
@@ -135,7 +135,7 @@ pub(in crate::fault) fn server_options(cell: &Cell) -> Option<String> {
 /// [`Fault::recovery`] for an election. A longer one is a defect of the client.
 pub(crate) fn gap_max(fault: &Fault, trial: &Trial) -> Duration {
     let loses_node = [NODE_LOSS.name, NODE_FREEZE.name].contains(&fault.name);
-    let detection = match trial.kind() {
+    let detection = match trial.strategy() {
         RedisSetNx if loses_node => SENTINEL_DETECTION,
         Zookeeper if fault.name == NODE_FREEZE.name => ZOOKEEPER_TICK * ZOOKEEPER_SYNC_LIMIT,
         _ => Duration::ZERO,
@@ -145,7 +145,7 @@ pub(crate) fn gap_max(fault: &Fault, trial: &Trial) -> Duration {
 
 /// Returns the time for which the lock or the row lock of `trial` outlives its holder.
 fn lease(fault: &Fault, trial: &Trial) -> Duration {
-    match trial.kind() {
+    match trial.strategy() {
         Zookeeper => Duration::from_millis(ZOOKEEPER_LEASE_MIN_MS) + ZOOKEEPER_TICK,
         kind if kind.has_lock() => Duration::from_millis(fault.lease_ms),
         _ if fault.name == PROCESS_FREEZE.name => IDLE_TRANSACTION_TIMEOUT,

@@ -64,7 +64,7 @@ struct Release {
 /// Returns the effective lease. A server's minimum applies only with renewal: otherwise the client
 /// releases the lock when the requested lease ends.
 pub(crate) fn lease(cell: &Cell) -> Duration {
-    Duration::from_millis(match cell.spec().and_then(|spec| spec.server) {
+    Duration::from_millis(match cell.strategy.spec().server {
         Some(Server::Zookeeper) if cell.fault.is_renewed => ZOOKEEPER_LEASE_MIN_MS,
         Some(Server::Etcd) if cell.fault.is_renewed => ETCD_LEASE_MIN_MS,
         _ => cell.fault.lease_ms,
@@ -183,7 +183,7 @@ async fn end_fault(
     let releases: Vec<_> = testbed.holding_proxies().map(Proxy::release).collect();
     let response = join_all(releases).await.into_iter().next();
     let response = response.unwrap_or_else(|| NOTHING.to_string());
-    let expected = cell.of.answer_on(record.trial.database);
+    let expected = cell.of.answer_on(record.trial.conditions.database);
     let release = Release {
         is_expected: expected.is_empty() || expected.split(" or ").any(|tag| tag == response),
         response,

@@ -20,7 +20,7 @@ use crate::fault::{Cell, FaultTestbed, Injection};
 use crate::journal::Change;
 use crate::lifecycle::{Effect, Observation};
 use crate::metrics::outage::{Failure, LEAD_IN};
-use crate::plan::{Arrivals, Trial};
+use crate::plan::{Arrivals, Configuration, Load, Subject, Trial};
 use crate::record::Record;
 use crate::services::{Purchase, Services};
 
@@ -53,10 +53,19 @@ fn buyers(trial: &Trial) -> u32 {
 /// Adapts the trial of a scenario. Every buyer gets a unit, and the stock of `base` is left to sell out.
 pub(crate) fn trial(base: Trial) -> Trial {
     Trial {
-        stock: base.stock + buyers(&base),
-        rate: Some(BUYERS_PER_S.into()),
-        arrivals: Arrivals::Constant,
-        lease_ms: None,
+        subject: Subject::of_service(
+            Configuration {
+                lease_ms: None,
+                ..base.configuration()
+            },
+            base.variant(),
+        ),
+        load: Load {
+            stock: base.load.stock + buyers(&base),
+            rate: Some(BUYERS_PER_S.into()),
+            arrivals: Arrivals::Constant,
+            ..base.load
+        },
         ..base
     }
 }
@@ -172,7 +181,7 @@ impl SteadySale<'_> {
             user: &format!("steady{number}"),
             key: 0,
             due,
-            sku: number % usize::from(self.record.trial.skus.max(1)),
+            sku: number % usize::from(self.record.trial.load.skus.max(1)),
         };
         let retry = Retry {
             backoff: Backoff::Fixed(RETRY_DELAY),

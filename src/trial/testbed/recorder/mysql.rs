@@ -34,7 +34,7 @@ pub(super) async fn writes(sql: &AnyPool, record: &Record) -> sqlx::Result<Vec<R
     let query = sqlx::query(CHANGES).bind(record.activity.to_string());
     let mut unwritten: HashMap<i64, Orders> = HashMap::new();
     // The scenarios with buckets have one SKU.
-    let mut in_buckets = i64::from(record.trial.stock);
+    let mut in_buckets = i64::from(record.trial.load.stock);
 
     let mut writes = Vec::new();
     for row in query.fetch_all(sql).await? {

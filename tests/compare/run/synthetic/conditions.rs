@@ -3,6 +3,9 @@
 
 use std::path::Path;
 
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::plan::{Load, Workload};
+
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -327,11 +330,13 @@ fn a_capacity_that_its_own_trial_refutes_is_marked() {
     for (ms_per_order, is_refuted) in [(0.1, false), (10.0, true)] {
         let dir = run_of(&[Sale::sold_out(SIMPLEST), Sale::oversold("no-lock")]);
         let trial = Trial {
-            strategy: SIMPLEST.into(),
-            guard: "none".into(),
-            rate: Some(100.0),
-            lasts_ms: Some(5000),
-            load_percent: Some(70),
+            subject: SIMPLEST.parse::<StrategyKind>().unwrap().into(),
+            workload: Workload::Latency { percent: 70 },
+            load: Load {
+                rate: Some(100.0),
+                lasts_ms: Some(5000),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         Sale {

@@ -1,5 +1,7 @@
 //! The spike's field `redis_in_front`, and the advice that follows from its sales.
 
+use flashlock_trial::plan::{Configuration, Load, Purpose, Subject, Workload};
+
 use super::*;
 
 const SAME_SALE: &str = "stock = 2\nbuyers = 3\npeak_rate_per_s = 3\nrtt_ms = 0";
@@ -18,13 +20,17 @@ fn run_with_spike(without_ms: f64, with_ms: f64) -> TempDir {
         sale.write_ten_blocks(dir.path());
 
         let trial = Trial {
-            strategy: strategy.to_string(),
-            guard: "none".to_string(),
-            batch_max: 64,
-            stock: 2,
-            rate: Some(3.0),
-            lasts_ms: Some(1000),
-            load_percent: Some(255),
+            subject: Subject::Strategy(Configuration {
+                batch_max: 64,
+                ..Configuration::plain(strategy.parse().unwrap())
+            }),
+            workload: Workload::Sale(Purpose::Spike),
+            load: Load {
+                stock: 2,
+                rate: Some(3.0),
+                lasts_ms: Some(1000),
+                ..Load::default()
+            },
             ..Trial::default()
         };
         sale.with_ms_per_order(ms / 3.0)

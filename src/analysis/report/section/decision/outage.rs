@@ -126,7 +126,7 @@ fn cell(scenario: &Row, target: Target) -> Cell {
 pub(super) fn note(run: &Run, rows: &[&Row]) -> Text {
     let rate = rows
         .iter()
-        .find_map(|row| scenario(run, row, &PROCESS_LOSS)?.trial.rate);
+        .find_map(|row| scenario(run, row, &PROCESS_LOSS)?.trial.load.rate);
     match rate {
         Some(rate) => text!(
             "outage-note",
@@ -156,7 +156,7 @@ pub(super) fn settings(run: &Run, rows: &[&Row]) -> Vec<Text> {
             .cloned()
             .unzip();
         let names = Text::list(distinct(
-            sharing.iter().map(|it| it.trial.strategy.as_str()),
+            sharing.iter().map(|it| it.trial.strategy().to_string()),
         ));
         let label = text!(
             "qualified",
@@ -219,7 +219,7 @@ fn section(run: &Run, rows: &[&Row], column: Column) -> Option<Section> {
     }
 
     let series = scenarios.iter().map(|it| Series {
-        name: it.trial.strategy.as_str().into(),
+        name: it.trial.strategy().to_string().into(),
         points: it.sales_curve.clone(),
         marks: Vec::new(),
     });
@@ -237,7 +237,7 @@ fn section(run: &Run, rows: &[&Row], column: Column) -> Option<Section> {
     ];
     let rows = scenarios.iter().map(|it| {
         vec![
-            Cell::text(it.trial.strategy.as_str()),
+            Cell::text(it.trial.strategy().to_string()),
             Cell::number(it.figure(LONGEST_GAP)),
             Cell::number(it.figure(FAILED_BUYERS)),
             Cell::Text(it.fault_explanation()),
@@ -250,6 +250,7 @@ fn section(run: &Run, rows: &[&Row], column: Column) -> Option<Section> {
     );
     let load = scenarios[0]
         .trial
+        .load
         .rate
         .map(|rate| text!("setup-rate", rate = rate));
     let caption = Text::Sentences(vec![

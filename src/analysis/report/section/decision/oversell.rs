@@ -19,13 +19,14 @@ pub(super) fn cell(run: &Run, row: &Row, guard: Guard) -> Cell {
     let trials: Vec<_> = run
         .rows()
         .iter()
-        .filter(|it| it.kind() == row.kind() && it.trial.variant.is_none() && it.has_guard(guard))
+        .filter(|it| {
+            it.kind() == row.kind() && it.trial.subject.is_strategy() && it.has_guard(guard)
+        })
         .collect();
 
     let oversold = trials.iter().filter(|it| it.oversold_units() > 0);
     let observed = distinct(oversold.copied().map(cause));
-    let guard = guard.to_string();
-    let known = row.known_oversells(&guard);
+    let known = row.known_oversells(guard);
     let mut untried = distinct(known.map(|it| by_id::cause(it.fault.name)));
     untried.retain(|cause| !observed.contains(cause));
 
