@@ -23,7 +23,7 @@ use std::path::Path;
 
 use flashlock_document::text::{Language, Text, text};
 use flashlock_document::{Outcome, format_number};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::Server;
 use flashlock_trial::plan::Transactions;
 use flashlock_trial::queueing::ARRIVALS_S;
@@ -150,7 +150,7 @@ pub(crate) fn built_in_run(requirements: &Requirements) -> io::Result<Run> {
     let family = requirements.database.unwrap_or_default().family();
     let differences = |run: &Run| {
         (
-            run.product().map(Product::family) != Some(family),
+            run.database().map(DatabaseKind::family) != Some(family),
             run.is_replicated() != wants_replicas,
         )
     };

@@ -9,7 +9,7 @@ mod vary;
 use std::time::Duration;
 
 use flashlock_lab::adapter::protocol::Backend;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Feature, StrategyKind};
 use flashlock_trial::plan::{Arrivals, Design, Parameter, RunConditions, Target};
@@ -46,7 +46,7 @@ pub struct Plan {
 
     /// Only the family is stored. `environment.json` tells MariaDB from MySQL.
     #[serde(serialize_with = "serialize_family")]
-    pub database: Product,
+    pub database: DatabaseKind,
     pub servers: Servers,
     pub database_durability: Option<String>,
     pub lock_durability: Option<String>,
@@ -156,7 +156,7 @@ impl Plan {
         }
         subjects.retain(|strategy| *strategy != StrategyKind::NoLock);
         subjects.retain(|strategy| {
-            self.database != Product::Sqlite || strategy.spec().supports(Feature::Sqlite)
+            self.database != DatabaseKind::Sqlite || strategy.spec().supports(Feature::Sqlite)
         });
         subjects.push(StrategyKind::NoLock);
         subjects
@@ -224,7 +224,7 @@ impl Plan {
     pub fn adds_cross_zone_rows(&self) -> bool {
         self.conditions == RunConditions::default()
             && self.vary.is_none()
-            && self.database != Product::Sqlite
+            && self.database != DatabaseKind::Sqlite
             && self.is_in_lab()
     }
 }
@@ -242,7 +242,10 @@ impl NamedLock {
     }
 }
 
-fn serialize_family<S: Serializer>(product: &Product, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_family<S: Serializer>(
+    product: &DatabaseKind,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     product.family().serialize(serializer)
 }
 

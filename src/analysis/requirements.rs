@@ -9,7 +9,7 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::path::Path;
 
 use flashlock_document::text::Language;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_platform::files::file_error;
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use flashlock_trial::plan::{RunConditions, Transactions};
@@ -59,7 +59,7 @@ pub struct Requirements {
     /// The number of availability zones that the servers span.
     pub zones: u8,
     pub buyers: Option<u32>,
-    pub database: Option<Product>,
+    pub database: Option<DatabaseKind>,
     /// The round-trip time from the service to each server.
     pub rtt_ms: Option<f64>,
     /// The extra work in each transaction while its stock is locked.
@@ -314,7 +314,7 @@ mod tests {
         let sale =
             Requirements::ask(&mut answers.as_bytes(), &mut Vec::new(), Language::En).unwrap();
         assert_eq!(sale.demand(), Demand::spike(100.0, 10_000.0));
-        assert_eq!(sale.database, Some(Product::Mysql));
+        assert_eq!(sale.database, Some(DatabaseKind::Mysql));
     }
 
     #[test]

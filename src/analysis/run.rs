@@ -41,7 +41,7 @@ use std::io;
 use std::path::Path;
 
 use flashlock_document::{Outcome, Value};
-use flashlock_lab::server::{Database, Durability, Product};
+use flashlock_lab::server::{DatabaseKind, Durability};
 use flashlock_platform::facts::Facts;
 use flashlock_platform::files::{file_error, read_json};
 use flashlock_service::domain::activity::{Booking, Guard};
@@ -158,10 +158,11 @@ fn assemble(
     }
 
     let version = run.database_fact("version");
-    let in_mysql_family = version.map(Product::of_mysql_family);
+    let in_mysql_family = version.map(DatabaseKind::of_mysql_family);
     for row in &mut run.rows {
-        if row.trial.conditions.database == Database::Mariadb {
-            row.product = in_mysql_family.unwrap_or(row.product);
+        let database = &mut row.trial.conditions.database;
+        if *database == DatabaseKind::Mariadb {
+            *database = in_mysql_family.unwrap_or(*database);
         }
         row.group = Group::of(row, &run.plan);
     }
@@ -291,7 +292,7 @@ impl Run {
         };
         let database = match row.trial.conditions.database {
             // The service opens SQLite with `synchronous = FULL`.
-            Database::Sqlite => "fsync",
+            DatabaseKind::Sqlite => "fsync",
             database => class_of(&database.to_string()).unwrap_or("unknown"),
         };
         (lock, database)
@@ -311,7 +312,7 @@ impl Run {
     /// A lock without fencing is at best [`Verdict::Unknown`] until a fault has tested it, because
     /// load alone does not make a holder outlive its lease.
     pub fn verdict(&self, row: &Row) -> Verdict {
-        let is_unfenced = row.kind().has_lock() && !row.has_guard(Guard::Fence);
+        let is_unfenced = row.strategy().has_lock() && !row.has_guard(Guard::Fence);
         let is_untested = is_unfenced && self.confirmed_faults(row).next().is_none();
         let best_possible = if is_untested {
             Verdict::Unknown
@@ -337,9 +338,9 @@ impl Run {
     }
 
     /// Returns the database that the run used, unless it has no journals.
-    pub fn product(&self) -> Option<Product> {
+    pub fn database(&self) -> Option<DatabaseKind> {
         let mut rows = self.rows().iter();
-        rows.next().map(|row| row.product)
+        rows.next().map(|row| row.database())
     }
 
     pub(crate) fn is_in_progress(&self) -> bool {
@@ -375,7 +376,7 @@ impl Run {
 
     /// Returns a field of the database's section in `environment.json`.
     pub(crate) fn database_fact(&self, name: &str) -> Option<&str> {
-        let families = [Database::Postgres, Database::Mariadb];
+        let families = [DatabaseKind::Postgres, DatabaseKind::Mariadb];
         let mut sections = families.iter();
         let facts = sections.find_map(|family| self.environment.get(&family.to_string()))?;
         facts.get(name).map(String::as_str)

@@ -8,7 +8,7 @@ mod trigger;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use futures::TryStreamExt;
 use sqlx::mysql::MySqlDatabaseError;
 use sqlx::{
@@ -25,7 +25,7 @@ const MYSQL_LOCK_TIMEOUT: u16 = 1205;
 const STATEMENT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Database {
-    pub product: Product,
+    pub product: DatabaseKind,
     url: String,
     /// Whether only queries may run, each in a read-only transaction.
     is_read_only: bool,
@@ -55,11 +55,11 @@ pub(super) struct ResultSet {
 
 impl Database {
     /// Connects to a server that the audit has started.
-    pub(super) async fn connect(product: Product, url: &str) -> Result<Self, String> {
+    pub(super) async fn connect(product: DatabaseKind, url: &str) -> Result<Self, String> {
         let database = Self::open(product, url, false).await?;
         // A transaction that the shop has left open must not stop the audit.
         let limit = match product {
-            Product::Postgres => "SET lock_timeout = '5s'",
+            DatabaseKind::Postgres => "SET lock_timeout = '5s'",
             _ => "SET innodb_lock_wait_timeout = 5, lock_wait_timeout = 5",
         };
         database.rows(limit).await?;
@@ -74,17 +74,17 @@ impl Database {
     /// Connects to somebody's server.
     pub(super) async fn connect_read_only(url: &str) -> Result<Self, String> {
         let product = match url.split_once("://") {
-            Some(("postgres" | "postgresql", _)) => Product::Postgres,
-            Some(("mysql" | "mariadb", _)) => Product::Mysql,
+            Some(("postgres" | "postgresql", _)) => DatabaseKind::Postgres,
+            Some(("mysql" | "mariadb", _)) => DatabaseKind::Mysql,
             _ => return Err("expected a URL that starts with postgres:// or mysql://".to_string()),
         };
         flashlock_platform::tls::check_database_trust(url)?;
         Self::open(product, url, true).await
     }
 
-    async fn open(product: Product, url: &str, is_read_only: bool) -> Result<Self, String> {
+    async fn open(product: DatabaseKind, url: &str, is_read_only: bool) -> Result<Self, String> {
         let connection = match product {
-            Product::Postgres => within_limit(PgConnection::connect(url))
+            DatabaseKind::Postgres => within_limit(PgConnection::connect(url))
                 .await
                 .map(Connection::Postgres),
             _ => within_limit(MySqlConnection::connect(url))
@@ -130,7 +130,7 @@ impl Database {
             .filter(|it| names.contains(&it.short_name()))
         {
             sql += &match self.product {
-                Product::Postgres => format!("; LOCK TABLE {} IN EXCLUSIVE MODE", table.name),
+                DatabaseKind::Postgres => format!("; LOCK TABLE {} IN EXCLUSIVE MODE", table.name),
                 _ => format!("; SELECT COUNT(*) FROM {} FOR UPDATE", table.name),
             };
         }
@@ -151,11 +151,11 @@ impl Database {
         let named_locks = "SELECT 1 FROM information_schema.processlist \
             WHERE state = 'User lock' OR state LIKE 'Waiting for%lock'";
         let query = match self.product {
-            Product::Postgres => "SELECT 1 FROM pg_locks WHERE NOT granted".to_string(),
-            Product::Mysql => {
+            DatabaseKind::Postgres => "SELECT 1 FROM pg_locks WHERE NOT granted".to_string(),
+            DatabaseKind::Mysql => {
                 format!("SELECT 1 FROM performance_schema.data_lock_waits UNION ALL {named_locks}")
             }
-            Product::Mariadb | Product::Sqlite => format!(
+            DatabaseKind::Mariadb | DatabaseKind::Sqlite => format!(
                 "SHOW GLOBAL STATUS WHERE variable_name = 'Innodb_row_lock_current_waits' AND value > 0; {named_locks}"
             ),
         };

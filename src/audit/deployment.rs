@@ -17,7 +17,7 @@ use std::time::Duration;
 use flashlock_lab::Lab;
 use flashlock_lab::port::Port;
 use flashlock_lab::proxy::recorder;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_platform::print_notice;
 use futures::future::try_join_all;
 use tokio::time::{Instant, timeout};
@@ -63,7 +63,7 @@ impl Deployment {
     /// Starts everything, and returns it with a connection to the shop's database.
     pub(super) async fn start(
         launch: &Launch,
-        product: Product,
+        product: DatabaseKind,
         traffic: Traffic,
         secrets: Rc<Secrets>,
         logs: Rc<Logs>,

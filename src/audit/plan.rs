@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::builder::PossibleValuesParser;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_platform::http::parse_url;
 use strum::IntoEnumIterator;
 
@@ -40,8 +40,8 @@ pub struct AuditPlan {
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_finding_name)]
     pub(super) accept: Vec<String>,
     /// The database to start, instead of the one in FILE
-    #[arg(long, value_parser = Product::parser(|product| product != Product::Sqlite), conflicts_with = "target")]
-    pub(super) database: Option<Product>,
+    #[arg(long, value_parser = DatabaseKind::parser(|product| product != DatabaseKind::Sqlite), conflicts_with = "target")]
+    pub(super) database: Option<DatabaseKind>,
     /// The time limit, from when the shop has started. The likeliest trials run first. If it leaves a write to the
     /// books untested, the status is 3
     #[arg(

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -83,7 +83,7 @@ impl Testbed {
     /// Starts the servers and the shop.
     pub(super) async fn start(
         file: ShopFile,
-        product: Product,
+        product: DatabaseKind,
         secrets: Rc<Secrets>,
         logs: Rc<Logs>,
     ) -> Result<Self, String> {

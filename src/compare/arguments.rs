@@ -12,7 +12,7 @@ use clap::builder::{PossibleValuesParser, RangedU64ValueParser, TypedValueParser
 use clap::error::ErrorKind;
 use clap::{Parser, value_parser};
 use flashlock_analysis::plan::{NO_DESIGNS, Named, Plan, PlanFile, Profile, Servers, Vary};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use flashlock_trial::plan::{
@@ -64,8 +64,8 @@ pub struct Arguments {
     #[arg(long, value_name = "CLASS", value_parser = ["memory", "second", "fsync"])]
     lock_durability: Option<String>,
     /// Database that stores the orders
-    #[arg(long, default_value = "postgres", value_parser = sourced(Product::parser(|_| true)))]
-    database: Sourced<Product>,
+    #[arg(long, default_value = "postgres", value_parser = sourced(DatabaseKind::parser(|_| true)))]
+    database: Sourced<DatabaseKind>,
     /// Run every strategy at each value of one parameter: rtt_ms, hold_ms, crowd, stock, skus or
     /// processes
     #[arg(long, value_name = "NAME=VALUE,…")]
@@ -291,7 +291,7 @@ pub(crate) fn retain_default_ordinary(plan: &mut Plan) {
 }
 
 fn can_run_ordinary(plan: &Plan) -> bool {
-    plan.database != Product::Sqlite && plan.target.is_none()
+    plan.database != DatabaseKind::Sqlite && plan.target.is_none()
 }
 
 fn guard_parser() -> impl TypedValueParser<Value = Guard> {

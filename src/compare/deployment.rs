@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flashlock_analysis::plan::{Plan, Servers};
 use flashlock_lab::distance::Distance;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_lab::server::{Database, Product, ServerKind};
+use flashlock_lab::server::{DatabaseKind, ServerKind};
 use flashlock_lab::{Lab, LabError, Node, Variable};
 use flashlock_service::domain::strategy;
 use flashlock_trial::buyers::Buyers;
@@ -16,7 +16,7 @@ use flashlock_trial::journal::{Journal, now};
 use flashlock_trial::plan::{Parameter, Transactions, Trial, kinds_of, servers_of};
 use flashlock_trial::record::Record;
 use flashlock_trial::run_directory::{
-    BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe_with, section_of,
+    BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe, section_of,
 };
 use flashlock_trial::services::{Limits, Purchase, Sale, Services};
 use flashlock_trial::spike;
@@ -65,7 +65,7 @@ impl Deployment {
         mut environment: Environment,
     ) -> Result<Self, LabError> {
         if let Some(target) = &plan.target {
-            describe_with(out, &[], environment).await?;
+            describe(out, &[], environment).await?;
             return Ok(Self {
                 testbed: Testbed::connect(target, Limits::Off)?,
                 local: None,
@@ -77,7 +77,7 @@ impl Deployment {
         if plan.servers == Servers::Config {
             // This comes before the services start, because they create tables and run jobs.
             let url = value_of(&topology.external, DATABASE_URL);
-            check_scheme(plan.database.family(), &url)?;
+            check_scheme(plan.database, &url)?;
             flashlock_service::tls::check_database_url(&url)
                 .map_err(|error| io::Error::other(format!("{DATABASE_URL}: {error}")))?;
             let tables = Tables::new(plan, &url)?;
@@ -88,7 +88,7 @@ impl Deployment {
                 environment.insert(section_of(kind), external::describe(kind, &urls).await);
             }
         } else {
-            let is_sqlite = plan.database == Product::Sqlite;
+            let is_sqlite = plan.database == DatabaseKind::Sqlite;
             let fsync_ms = probe::fsync_ms(if is_sqlite { out } else { &lab.dir })?;
             let machine = environment.entry("machine").or_default();
             machine.insert(FSYNC_FIELD.to_string(), format!("{fsync_ms:.2}"));
@@ -109,7 +109,7 @@ impl Deployment {
         let link = link(&testbed)?;
         for kind in required_servers(plan) {
             let is_encrypted = match link.as_ref().filter(|_| kind.option == DATABASE_URL) {
-                Some(link) => link.is_encrypted(plan.database.family()).await,
+                Some(link) => link.is_encrypted(plan.database).await,
                 None => Some(probe::requires_tls(&value_of(
                     &testbed.addresses,
                     kind.option,
@@ -121,7 +121,7 @@ impl Deployment {
                 section.insert(TLS_FIELD.to_string(), state.to_string());
             }
         }
-        describe_with(out, &testbed.servers.nodes, environment).await?;
+        describe(out, &testbed.servers.nodes, environment).await?;
         let local = Local {
             lab,
             tables: Tables::new(plan, &testbed.servers.database_url())?,
@@ -344,7 +344,7 @@ fn topology(plan: &Plan, out: &Path) -> io::Result<Topology> {
         // Unlike the services, the nodes cannot be rerouted when a sweep comes to its delays.
         topology.has_latency = plan.sets(Parameter::RttMs);
     }
-    if plan.database == Product::Sqlite {
+    if plan.database == DatabaseKind::Sqlite {
         topology.external.push((DATABASE_URL, sqlite_url(out)?));
     }
     Ok(topology)
@@ -358,8 +358,10 @@ fn make_room_for_locks(database: &mut Server, plan: &Plan) {
     }
     let limit = CONNECTIONS_BASE + processes * CONNECTIONS_PER_LOCK_PROCESS;
     database.add_options(&match plan.database {
-        Product::Postgres => format!("-c max_connections={limit}"),
-        Product::Mariadb | Product::Mysql | Product::Sqlite => format!("--max-connections={limit}"),
+        DatabaseKind::Postgres => format!("-c max_connections={limit}"),
+        DatabaseKind::Mariadb | DatabaseKind::Mysql | DatabaseKind::Sqlite => {
+            format!("--max-connections={limit}")
+        }
     });
 }
 
@@ -388,11 +390,11 @@ fn with_durability(plan: &Plan, kind: &'static ServerKind) -> Server {
     server
 }
 
-fn check_scheme(database: Database, url: &str) -> io::Result<()> {
+fn check_scheme(database: DatabaseKind, url: &str) -> io::Result<()> {
     let schemes: &[&str] = match database {
-        Database::Postgres => &["postgres"],
-        Database::Mariadb => &["mysql", "mariadb"],
-        Database::Sqlite => &["sqlite"],
+        DatabaseKind::Postgres => &["postgres"],
+        DatabaseKind::Mariadb | DatabaseKind::Mysql => &["mysql", "mariadb"],
+        DatabaseKind::Sqlite => &["sqlite"],
     };
     if schemes.iter().any(|scheme| url.starts_with(scheme)) {
         return Ok(());

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Instant;
 
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::store::text;
 use flashlock_trial::final_state::driver_url;
 use flashlock_trial::journal::{EventKind, Journal};
@@ -52,13 +52,13 @@ impl Link {
 
     /// Returns whether the server reports this connection as encrypted. The URL cannot tell, because
     /// both protocols negotiate TLS by default.
-    pub(super) async fn is_encrypted(&self, database: Database) -> Option<bool> {
+    pub(super) async fn is_encrypted(&self, database: DatabaseKind) -> Option<bool> {
         let sql = match database {
-            Database::Postgres => {
+            DatabaseKind::Postgres => {
                 r#"SELECT COALESCE(cipher, '') AS "Value" FROM pg_stat_ssl WHERE pid = pg_backend_pid()"#
             }
-            Database::Mariadb => "SHOW SESSION STATUS LIKE 'Ssl_cipher'",
-            Database::Sqlite => return None,
+            DatabaseKind::Mariadb | DatabaseKind::Mysql => "SHOW SESSION STATUS LIKE 'Ssl_cipher'",
+            DatabaseKind::Sqlite => return None,
         };
         let row = sqlx::raw_sql(sql).fetch_one(&self.0).await.ok()?;
         Some(!text(&row, "Value").ok()?.is_empty())

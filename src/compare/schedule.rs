@@ -19,7 +19,7 @@ mod trials;
 use std::time::Duration;
 
 use flashlock_analysis::plan::{Plan, Profile};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::fault::catalogue::outage;
 use flashlock_trial::fault::{Cell, FaultPlan};
 use flashlock_trial::plan::{CONTROL, CROSS_ZONE_RTT_MS, Parameter, RunConditions, Trial};
@@ -174,7 +174,7 @@ impl Planner {
     /// A replicated comparison of strategies adds the outages.
     fn faults(&self) -> Option<Faults> {
         let plan = &self.plan;
-        if !plan.is_in_lab() || plan.database == Product::Sqlite {
+        if !plan.is_in_lab() || plan.database == DatabaseKind::Sqlite {
             return None;
         }
         let mut scenarios = FaultPlan::holder_pause(plan.subjects());

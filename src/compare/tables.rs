@@ -3,7 +3,7 @@
 use std::io;
 
 use flashlock_analysis::plan::{Plan, Servers};
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::store::text;
 use flashlock_trial::final_state::driver_url;
 use flashlock_trial::services::ID_MARKER;
@@ -35,7 +35,7 @@ const BOOKKEEPING_TABLES: [&str; 3] = [SCHEMA_TABLE, "_sqlx_migrations", "lock_l
 #[derive(Clone)]
 pub(super) struct Tables {
     pool: AnyPool,
-    database: Database,
+    database: DatabaseKind,
     /// In a database that the run has started, other tables are those of its lock libraries.
     servers: Servers,
 }
@@ -49,7 +49,7 @@ impl Tables {
             .connect_lazy(&driver_url(url)?);
         Ok(Self {
             pool: pool.map_err(database_error)?,
-            database: plan.database.family(),
+            database: plan.database,
             servers: plan.servers,
         })
     }
@@ -86,16 +86,16 @@ impl Tables {
     /// Returns the names of all tables. Any but the service's own are quoted as SQL requires.
     async fn names(&self) -> io::Result<Vec<String>> {
         let sql = match self.database {
-            Database::Postgres => {
+            DatabaseKind::Postgres => {
                 "SELECT oid::regclass::text AS name FROM pg_class WHERE relkind = 'r' \
                  AND relnamespace::regnamespace::text !~ '^(pg_|information_schema$)'"
             }
-            Database::Mariadb => {
+            DatabaseKind::Mariadb | DatabaseKind::Mysql => {
                 "SELECT table_name AS name FROM information_schema.tables \
                  WHERE table_schema = DATABASE() AND table_type <> 'VIEW'"
             }
             // The comparison creates its own file.
-            Database::Sqlite => return Ok(Vec::new()),
+            DatabaseKind::Sqlite => return Ok(Vec::new()),
         };
 
         let mut names = Vec::new();
@@ -107,7 +107,9 @@ impl Tables {
                     .chain([&DELAY_TABLE])
                     .any(|(table, _)| *table == name);
             names.push(match self.database {
-                Database::Mariadb if !is_own => format!("`{}`", name.replace('`', "``")),
+                DatabaseKind::Mariadb | DatabaseKind::Mysql if !is_own => {
+                    format!("`{}`", name.replace('`', "``"))
+                }
                 _ => name,
             });
         }
@@ -120,8 +122,10 @@ impl Tables {
             self.ensure_disposable().await?;
         }
         let command = match self.database {
-            Database::Postgres | Database::Mariadb => "TRUNCATE TABLE",
-            Database::Sqlite => "DELETE FROM",
+            DatabaseKind::Postgres | DatabaseKind::Mariadb | DatabaseKind::Mysql => {
+                "TRUNCATE TABLE"
+            }
+            DatabaseKind::Sqlite => "DELETE FROM",
         };
         for (table, _) in SALE_TABLES {
             self.query(format!("{command} {table}")).await?;

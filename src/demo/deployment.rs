@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::{Lab, LabError};
@@ -18,7 +18,7 @@ const SERVICES: usize = 2;
 
 pub(super) struct Deployment {
     pub testbed: Testbed,
-    pub database: Database,
+    pub database: DatabaseKind,
     /// The strategies that the servers support.
     pub strategies: Vec<StrategyKind>,
     /// A directory that is deleted with the lab.
@@ -28,15 +28,15 @@ pub(super) struct Deployment {
 impl Deployment {
     pub(super) async fn start(lab: &Lab, installed: &mut Selection) -> Result<Self, LabError> {
         let (database, mut kinds) = if installed.admits(&POSTGRES) {
-            (Database::Postgres, vec![&POSTGRES])
+            (DatabaseKind::Postgres, vec![&POSTGRES])
         } else if installed.admits(&MARIADB) {
-            (Database::Mariadb, vec![&MARIADB])
+            (DatabaseKind::Mariadb, vec![&MARIADB])
         } else {
-            (Database::Sqlite, Vec::new())
+            (DatabaseKind::Sqlite, Vec::new())
         };
         let strategies: Vec<_> = StrategyKind::iter()
             .filter(|strategy| {
-                database != Database::Sqlite || strategy.spec().supports(Feature::Sqlite)
+                database != DatabaseKind::Sqlite || strategy.spec().supports(Feature::Sqlite)
             })
             .filter(|strategy| {
                 servers_of(*strategy)
@@ -59,7 +59,7 @@ impl Deployment {
             keeps_running: true,
             ..Topology::default()
         };
-        if database == Database::Sqlite {
+        if database == DatabaseKind::Sqlite {
             topology
                 .external
                 .push((DATABASE_URL, sqlite_url(&lab.dir)?));

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flashlock_analysis::report::excerpt::{self, Excerpt};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::{Lab, LabError};
 use flashlock_service::domain::error::Refusal;
 use flashlock_trial::fault::{self, FaultPlan};
 use flashlock_trial::incident::{self, IncidentPlan};
 use flashlock_trial::plan::RunConditions;
-use flashlock_trial::run_directory::{begin, describe};
+use flashlock_trial::run_directory::{Environment, begin, describe};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -114,12 +114,12 @@ impl Runner {
             Job::Fault { scenarios } => {
                 let plan = FaultPlan::named(scenarios);
                 begin(out, &plan)?;
-                describe(out, &[]).await?;
+                describe(out, &[], Environment::new()).await?;
                 let lab = Lab::new()?;
                 fault::run_cells(
                     &lab,
                     &plan.cells(),
-                    Product::Postgres,
+                    DatabaseKind::Postgres,
                     RunConditions::default(),
                     out,
                 )

@@ -15,6 +15,7 @@ macro_rules! with_http_get {
     };
 }
 
+mod database;
 pub mod etcd;
 pub mod flashlock;
 pub mod kafka;
@@ -22,15 +23,13 @@ pub mod mariadb;
 pub mod mysql;
 pub mod named;
 pub mod postgres;
-mod product;
 pub mod rabbitmq;
 pub mod redis;
 pub mod zookeeper;
 
 use flashlock_platform::facts::Facts;
 
-pub use self::product::Database;
-pub use self::product::Product;
+pub use self::database::DatabaseKind;
 
 /// The server kinds that comparisons use. None of them depends on another server.
 pub const ALL: &[&ServerKind] = &[

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use flashlock_lab::LabError;
 use flashlock_lab::proxy::{ABORTED, Point};
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::StrategyKind;
 use futures::future::BoxFuture;
@@ -110,13 +110,15 @@ impl Cells {
     }
 
     /// Returns the expected response to the held request on `database`.
-    fn answer_on(&self, database: Database) -> &'static str {
+    fn answer_on(&self, database: DatabaseKind) -> &'static str {
         match (database, self.mysql_answer) {
-            (Database::Postgres | Database::Sqlite, _) => self.answer,
-            (Database::Mariadb, Some(answer)) => answer,
+            (DatabaseKind::Postgres | DatabaseKind::Sqlite, _) => self.answer,
+            (DatabaseKind::Mariadb | DatabaseKind::Mysql, Some(answer)) => answer,
             // There, a failed condition shows in the result of the `UPDATE`.
-            (Database::Mariadb, None) if self.answer == ABORTED => "UPDATE 0",
-            (Database::Mariadb, None) => self.answer,
+            (DatabaseKind::Mariadb | DatabaseKind::Mysql, None) if self.answer == ABORTED => {
+                "UPDATE 0"
+            }
+            (DatabaseKind::Mariadb | DatabaseKind::Mysql, None) => self.answer,
         }
     }
 }

@@ -23,7 +23,7 @@ pub use self::result::{Conclusion, IncidentResult, Measurement, Results};
 use self::sale::IncidentSale;
 use crate::installed::Selection;
 use crate::open_files;
-use crate::run_directory::{begin, describe};
+use crate::run_directory::{Environment, begin, describe};
 use crate::testbed::Servers;
 use crate::topology::{Server, Topology};
 
@@ -52,7 +52,7 @@ pub async fn run(plan: &IncidentPlan, out: &Path) -> Result<(), LabError> {
         ..Topology::default()
     };
     let servers = Servers::start(&lab, &topology).await?;
-    describe(out, &servers.nodes).await?;
+    describe(out, &servers.nodes, Environment::new()).await?;
 
     for (&incident, spec) in plan.incidents.iter().zip(specs) {
         let progress = Progress::start(<&str>::from(incident), Version::BOTH.len());

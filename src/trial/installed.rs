@@ -10,7 +10,7 @@ use flashlock_lab::server::mysql::{self, MYSQL};
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::server::redis::{REDIS, REDLOCK};
 use flashlock_lab::server::zookeeper::ZOOKEEPER;
-use flashlock_lab::server::{Product, ServerKind, named};
+use flashlock_lab::server::{DatabaseKind, ServerKind, named};
 use flashlock_lab::version::{self, Outdated};
 use flashlock_platform::print_notice;
 use flashlock_service::domain::strategy::StrategyKind;
@@ -143,8 +143,8 @@ impl Selection {
     }
 
     /// Returns the product that the lab runs for `requested`. MariaDB stands in for MySQL.
-    pub fn database(&mut self, requested: Product) -> Product {
-        if requested != Product::Mysql || mysql::program().is_some() {
+    pub fn database(&mut self, requested: DatabaseKind) -> DatabaseKind {
+        if requested != DatabaseKind::Mysql || mysql::program().is_some() {
             return requested;
         }
         print_notice(format_args!(
@@ -152,7 +152,7 @@ impl Selection {
             mysql::HOW_TO_INSTALL
         ));
         self.has_stand_in = true;
-        Product::Mariadb
+        DatabaseKind::Mariadb
     }
 
     /// Returns the sections of `environment.json` that record what was skipped or replaced.
@@ -172,7 +172,7 @@ impl Selection {
                 .insert(server.kind.name.to_string(), detail.to_string());
         }
         if self.has_stand_in {
-            let stand_in = (STAND_IN_FIELD.to_string(), Product::Mysql.to_string());
+            let stand_in = (STAND_IN_FIELD.to_string(), DatabaseKind::Mysql.to_string());
             environment.insert(MARIADB.name, [stand_in].into());
         }
         environment
@@ -180,16 +180,16 @@ impl Selection {
 
     /// Replaces the defaults of a comparison with what can run here. If `strategies` are named, nothing
     /// changes, so that the comparison fails if a server is missing.
-    pub fn narrow(&mut self, database: &mut Product, strategies: &mut Vec<StrategyKind>) {
+    pub fn narrow(&mut self, database: &mut DatabaseKind, strategies: &mut Vec<StrategyKind>) {
         if !strategies.is_empty() {
             return;
         }
 
-        if *database == Product::Postgres && !self.admits(&POSTGRES) {
+        if *database == DatabaseKind::Postgres && !self.admits(&POSTGRES) {
             *database = if self.admits(&MARIADB) {
-                Product::Mariadb
+                DatabaseKind::Mariadb
             } else {
-                Product::Sqlite
+                DatabaseKind::Sqlite
             };
         }
         *strategies = self.strategies();
@@ -246,10 +246,10 @@ mod tests {
     #[test]
     fn without_any_server_the_default_plan_runs_on_sqlite() {
         let mut selection = without_servers();
-        let mut database = Product::Postgres;
+        let mut database = DatabaseKind::Postgres;
         let mut strategies = Vec::new();
         selection.narrow(&mut database, &mut strategies);
-        assert_eq!(database, Product::Sqlite);
+        assert_eq!(database, DatabaseKind::Sqlite);
         assert!(strategies.contains(&StrategyKind::DbVersion));
         assert!(strategies.iter().all(|kind| kind.spec().server.is_none()));
         assert_eq!(
@@ -260,10 +260,10 @@ mod tests {
 
     #[test]
     fn a_named_strategy_is_not_skipped() {
-        let mut database = Product::Postgres;
+        let mut database = DatabaseKind::Postgres;
         let mut strategies = vec![StrategyKind::Etcd];
         without_servers().narrow(&mut database, &mut strategies);
-        assert_eq!(database, Product::Postgres);
+        assert_eq!(database, DatabaseKind::Postgres);
         assert_eq!(strategies, [StrategyKind::Etcd]);
     }
 }

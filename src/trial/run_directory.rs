@@ -6,7 +6,7 @@ use std::path::Path;
 
 use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::mysql::MYSQL;
-use flashlock_lab::server::{Product, ServerKind};
+use flashlock_lab::server::{DatabaseKind, ServerKind};
 use flashlock_lab::usage::Interference;
 use flashlock_lab::{LabError, Node, machine};
 use flashlock_platform::facts::Facts;
@@ -104,13 +104,9 @@ pub fn delete_journals(out: &Path) -> io::Result<()> {
     files.iter().try_for_each(std::fs::remove_file)
 }
 
-/// Writes the properties of the machine and of `servers` to `environment.json` in `out`.
-pub async fn describe(out: &Path, servers: &[Vec<Node>]) -> Result<(), LabError> {
-    describe_with(out, servers, Environment::new()).await
-}
-
-/// Like [`describe`], and also writes the sections of `environment` that are not empty.
-pub async fn describe_with(
+/// Writes the properties of the machine and of `servers` to `environment.json` in `out`, with the
+/// sections of `environment` that are not empty.
+pub async fn describe(
     out: &Path,
     servers: &[Vec<Node>],
     mut environment: Environment,
@@ -126,7 +122,7 @@ pub async fn describe_with(
     if let Some(facts) = environment.get_mut(MARIADB.name)
         && let Some(version) = facts.get("version")
     {
-        let product = Product::of_mysql_family(version);
+        let product = DatabaseKind::of_mysql_family(version);
         facts.insert(PRODUCT_FIELD.to_string(), product.to_string());
     }
     let environment = serde_json::to_vec_pretty(&environment).map_err(io::Error::other)?;

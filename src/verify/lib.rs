@@ -53,9 +53,9 @@ use flashlock_document::catalogue;
 use flashlock_document::text::Catalogue;
 use flashlock_lab::Lab;
 use flashlock_lab::adapter::Launch;
-use flashlock_lab::server::{Product, mysql};
+use flashlock_lab::server::{DatabaseKind, mysql};
 use flashlock_platform::print_notice;
-use flashlock_trial::run_directory::{begin, describe};
+use flashlock_trial::run_directory::{Environment, begin, describe};
 use tokio::time::{Instant, timeout_at};
 
 use self::clock::Clock;
@@ -74,7 +74,7 @@ pub async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
     let launch = plan.launch()?;
     let replay = plan.replay()?;
     let lab = Lab::new()?;
-    if servers::database(plan.backend) == Product::Mariadb {
+    if servers::database(plan.backend) == DatabaseKind::Mariadb {
         print_notice(format_args!(
             "MySQL is not installed, so this run uses MariaDB. {}",
             mysql::HOW_TO_INSTALL
@@ -99,7 +99,7 @@ pub async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
         return Err("--only selects nothing that applies to this library".into());
     }
     begin(out, plan)?;
-    describe(out, &servers).await?;
+    describe(out, &servers, Environment::new()).await?;
 
     let mut record = Record {
         backend: plan.backend,

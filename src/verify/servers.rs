@@ -6,17 +6,17 @@ use flashlock_lab::adapter::Launch;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::proxy::{Aliases, Proxy};
 use flashlock_lab::server::redis::SENTINEL_PORT;
-use flashlock_lab::server::{Product, mysql};
+use flashlock_lab::server::{DatabaseKind, mysql};
 use flashlock_lab::{Lab, LabError, Node};
 
 use super::replicas;
 
 /// Returns the database that holds the sale, and with a SQL backend the locks too.
-pub(super) fn database(backend: Backend) -> Product {
+pub(super) fn database(backend: Backend) -> DatabaseKind {
     match backend {
-        Backend::Mysql if mysql::program().is_some() => Product::Mysql,
-        Backend::Mysql => Product::Mariadb,
-        _ => Product::Postgres,
+        Backend::Mysql if mysql::program().is_some() => DatabaseKind::Mysql,
+        Backend::Mysql => DatabaseKind::Mariadb,
+        _ => DatabaseKind::Postgres,
     }
 }
 

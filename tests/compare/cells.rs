@@ -5,7 +5,7 @@ use std::process::Command;
 
 use flashlock_analysis::run;
 use flashlock_document::Outcome;
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::journal::{Answer, Call, Cell, EventKind, Journal, Phase};
 use flashlock_trial::plan::{Conditions, Trial, Workload};
@@ -228,7 +228,7 @@ fn only_mariadb_bounds_the_stall_of_an_open_transaction() {
             let trial = Trial {
                 subject: StrategyKind::DbForUpdate.into(),
                 conditions: Conditions {
-                    database: Database::Mariadb,
+                    database: DatabaseKind::Mariadb,
                     ..Conditions::default()
                 },
                 ..Trial::default()

@@ -1,7 +1,7 @@
 //! The design that `advise` names, and what the reader should know with it.
 
 use flashlock_document::text::{Text, text};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::plan::CROSS_ZONE_RTT_MS;
 
 use super::candidate::{Candidate, Fit};
@@ -89,7 +89,7 @@ impl Requirements {
 
     /// SQLite has no network, and servers that the run did not start have their real one.
     fn has_simulated_network(&self, run: &Run) -> bool {
-        self.database.or(run.product()) != Some(Product::Sqlite) && run.plan.is_in_lab()
+        self.database.or(run.database()) != Some(DatabaseKind::Sqlite) && run.plan.is_in_lab()
     }
 }
 
@@ -105,10 +105,10 @@ pub(crate) fn assumed_delay(run: &Run, requirements: &Requirements) -> Option<Te
 
 /// Returns the command that measures the rates of the reader's deployment.
 pub(crate) fn compare_command(run: &Run, requirements: &Requirements) -> String {
-    let database = requirements.database.or(run.product()).unwrap_or_default();
+    let database = requirements.database.or(run.database()).unwrap_or_default();
     let mut command = format!("flashlock compare --database {database}");
     // SQLite has no network and no replicas.
-    if database == Product::Sqlite {
+    if database == DatabaseKind::Sqlite {
         return command;
     }
     for (parameter, value) in requirements.conditions().fixed() {

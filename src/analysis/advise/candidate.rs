@@ -112,7 +112,7 @@ impl<'a> Candidate<'a> {
         let options = self.run.designs().filter(|design| {
             let is_option =
                 design.row.trial.variant().is_some() && self.row.trial.subject.is_strategy();
-            is_option && design.row.kind() == self.row.kind()
+            is_option && design.row.strategy() == self.row.strategy()
         });
         reasons.extend(options.filter_map(|design| design.advice()));
         reasons
@@ -155,7 +155,7 @@ impl<'a> Candidate<'a> {
         // Load alone never makes a holder outlive its lease, so it does not test a lock's guard.
         let is_tested =
             self.run.is_in_progress() || self.run.confirmed_faults(self.row).next().is_some();
-        if self.row.kind().has_lock() && !is_tested {
+        if self.row.strategy().has_lock() && !is_tested {
             return Some(text!("objection-untested"));
         }
         let mut trials = self
@@ -193,7 +193,7 @@ impl<'a> Candidate<'a> {
         // The count of overtaken buyers varies too much between sales to decide this.
         let is_queued = match self.row.trial.design() {
             Some(design) => design.is_fifo(),
-            None => self.row.kind().spec().ordering == Ordering::Fifo,
+            None => self.row.strategy().spec().ordering == Ordering::Fifo,
         };
         (!is_queued).then(|| text!("objection-unfair"))
     }

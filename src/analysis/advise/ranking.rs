@@ -53,7 +53,7 @@ impl Field {
             Self::Batched => row.is_batched(),
             Self::Locks => {
                 let has_unbatched = run.choices().any(|row| !row.is_batched());
-                row.kind().has_lock()
+                row.strategy().has_lock()
                     && !row.servers().is_empty()
                     && row.is_batched() != has_unbatched
             }
@@ -184,7 +184,7 @@ pub(crate) fn unmeasured(
     );
     if let Some(database) = requirements
         .database
-        .filter(|it| Some(*it) != run.product())
+        .filter(|it| Some(*it) != run.database())
     {
         missing.push(by_id::server(&database.to_string()));
     }

@@ -3,7 +3,7 @@
 mod answers;
 mod published;
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::check::CHECKS;
 use flashlock_trial::plan::{Deduction, Design, Front};
 use serde_json::{Value as Json, json};
@@ -177,7 +177,7 @@ fn a_sale_that_just_holds_loses_its_tick_on_an_unmeasured_deployment() {
             ..easy()
         },
         Requirements {
-            database: Some(Product::Mysql),
+            database: Some(DatabaseKind::Mysql),
             ..easy()
         },
         Requirements {

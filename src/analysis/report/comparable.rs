@@ -55,7 +55,7 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
     if own_buyers(run) != own_buyers(baseline) {
         differences.push("buyers");
     }
-    if run.product() != baseline.product() && !differences.contains(&"database") {
+    if run.database() != baseline.database() && !differences.contains(&"database") {
         differences.push("database");
     }
 

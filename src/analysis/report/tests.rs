@@ -150,8 +150,8 @@ fn a_pause_without_async_booking_is_no_evidence_for_it() {
     let run = published("compare");
     let faults = |booking| {
         let mut rows = run.results().iter();
-        let row =
-            rows.find(|it| it.kind() == StrategyKind::RedisLua && it.trial.booking() == booking);
+        let row = rows
+            .find(|it| it.strategy() == StrategyKind::RedisLua && it.trial.booking() == booking);
         run.confirmed_faults(row.unwrap()).count()
     };
     assert!(faults(Booking::Sync) > 0);

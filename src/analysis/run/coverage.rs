@@ -71,7 +71,7 @@ impl Row {
     /// Returns whether a fault can make it oversell. That is so for every lock without fencing,
     /// even if no scenario can show it reliably: a lease can expire after its last check.
     pub(crate) fn can_oversell(&self) -> bool {
-        let is_unfenced = self.kind().has_lock() && !self.has_guard(Guard::Fence);
+        let is_unfenced = self.strategy().has_lock() && !self.has_guard(Guard::Fence);
         is_unfenced || self.trial.trusts_redis() || self.known_oversell().is_some()
     }
 

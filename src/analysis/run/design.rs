@@ -32,7 +32,7 @@ impl Run {
         let configuration = row.trial.configuration();
         let with = |variant| Subject::of_service(configuration, variant);
         let (subject, purpose) = match row.trial.subject {
-            Subject::Strategy(_) if row.kind() == StrategyKind::DbBuckets => {
+            Subject::Strategy(_) if row.strategy() == StrategyKind::DbBuckets => {
                 let strategy = StrategyKind::DbConditionalUpdate;
                 (
                     Subject::Strategy(Configuration {

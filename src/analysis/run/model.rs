@@ -100,7 +100,10 @@ impl Run {
             // WATCH takes turns in Redis, which only becomes the limit at longer delays, and the
             // random backoff of rslock matters less as they grow.
             gives_estimates: base.is_serial()
-                && !matches!(base.kind(), StrategyKind::RedisWatch | StrategyKind::Rslock),
+                && !matches!(
+                    base.strategy(),
+                    StrategyKind::RedisWatch | StrategyKind::Rslock
+                ),
             is_interleaved,
             delay_ms,
             order_ms: order_ms(near)?,

@@ -11,7 +11,7 @@ use std::path::Path;
 use flashlock_document::text::Text;
 use flashlock_document::timeline::Timeline;
 use flashlock_document::{Point, Value};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::{self, CHECKS, Finding, Verdict};
@@ -54,9 +54,6 @@ pub struct Row {
     pub void: usize,
     /// The number of earlier attempts at a fault scenario that were checked too.
     pub(crate) retries: usize,
-    /// The database, as far as the run's environment tells MariaDB from MySQL.
-    #[serde(skip)]
-    pub(crate) product: Product,
     #[serde(skip)]
     pub(crate) group: Group,
     /// The number of throughput slices.
@@ -95,8 +92,12 @@ pub struct Row {
 
 impl Row {
     /// Returns the row's strategy.
-    pub fn kind(&self) -> StrategyKind {
+    pub fn strategy(&self) -> StrategyKind {
         self.trial.strategy()
+    }
+
+    pub(crate) fn database(&self) -> DatabaseKind {
+        self.trial.conditions.database
     }
 
     /// Returns the names of the servers that the strategy needs in addition to the database.
@@ -134,7 +135,12 @@ impl Row {
             }
         }
 
-        rows.sort_by_key(|row| (row.trial.fault().map(String::from), row.kind().spec().rank));
+        rows.sort_by_key(|row| {
+            (
+                row.trial.fault().map(String::from),
+                row.strategy().spec().rank,
+            )
+        });
         Ok(rows)
     }
 
@@ -196,7 +202,6 @@ impl Row {
             sold_out_in: valid().filter(|history| history.is_sold_out()).count(),
             void: histories.len() - valid().count(),
             retries: retried.len(),
-            product: first.trial.conditions.database.into(),
             group: Group::default(),
             slices: order_slices,
             is_disturbed: all.iter().any(History::is_void),
@@ -312,7 +317,7 @@ impl Row {
 
     /// Returns whether nothing stops a lock holder from writing after its lease has expired.
     pub(crate) fn is_unguarded_lock(&self) -> bool {
-        self.kind().has_lock() && self.has_guard(Guard::None)
+        self.strategy().has_lock() && self.has_guard(Guard::None)
     }
 
     /// Returns whether this is the unguarded control and it oversold in every trial, which shows

@@ -53,7 +53,7 @@ impl Row {
     /// Returns whether orders pass one row or lock one at a time while others wait, so that more
     /// clients could not raise the rate.
     pub(crate) fn is_serial(&self) -> bool {
-        let is_spread = self.kind() == StrategyKind::DbBuckets
+        let is_spread = self.strategy() == StrategyKind::DbBuckets
             || self.trial.load.skus > 1
             || self.trial.trusts_redis();
         let clients_min = if self.slices > 0 {

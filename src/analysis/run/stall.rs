@@ -2,7 +2,7 @@
 //!
 //! These bounds are derived, not measured: fault scenarios shorten both the lease and the pause.
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::LockTerms;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::fault::catalogue::outage::{IDLE_TRANSACTION_TIMEOUT, ZOOKEEPER_TICK};
@@ -29,12 +29,12 @@ impl Row {
     /// Returns the stall if a process pauses just before it writes the stock.
     pub(crate) fn stall_before_write(&self) -> Stall {
         // The transaction already holds SQLite's only write lock.
-        if self.product == Product::Sqlite {
+        if self.database() == DatabaseKind::Sqlite {
             return Stall::Unbounded;
         }
 
         // There is no wildcard, so that a new strategy must be classified.
-        match self.kind() {
+        match self.strategy() {
             // These hold a lock in the database. The last buckets are sold with all of them locked.
             StrategyKind::DbForUpdate | StrategyKind::DbAdvisory | StrategyKind::DbBuckets => {
                 self.worst_stall()
@@ -64,11 +64,11 @@ impl Row {
     /// holds the stock's row lock, which outlasts any default lease. Strategies that book in one
     /// statement still need a transaction to cancel or expire an order.
     pub(crate) fn worst_stall(&self) -> Stall {
-        let setting = match self.product {
-            Product::Postgres => "idle_in_transaction_session_timeout",
-            Product::Mariadb => "idle_transaction_timeout",
-            Product::Mysql => "wait_timeout",
-            Product::Sqlite => return Stall::Unbounded,
+        let setting = match self.database() {
+            DatabaseKind::Postgres => "idle_in_transaction_session_timeout",
+            DatabaseKind::Mariadb => "idle_transaction_timeout",
+            DatabaseKind::Mysql => "wait_timeout",
+            DatabaseKind::Sqlite => return Stall::Unbounded,
         };
         Stall::Bounded {
             seconds: IDLE_TRANSACTION_TIMEOUT.as_secs_f64(),

@@ -1,6 +1,6 @@
 //! Creates the databases and users that a shop or its dump expects.
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 
 use super::table::Table;
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
@@ -10,7 +10,7 @@ impl Database {
     /// Returns the names of the server's databases, apart from its own.
     pub(crate) async fn names(&self) -> Result<Vec<String>, String> {
         let sql = match self.product {
-            Product::Postgres => {
+            DatabaseKind::Postgres => {
                 "SELECT datname FROM pg_database WHERE NOT datistemplate".to_string()
             }
             _ => format!(
@@ -23,7 +23,7 @@ impl Database {
     /// Returns whether the connection's current database has tables.
     pub(crate) async fn has_tables(&self) -> Result<bool, String> {
         Ok(match self.product {
-            Product::Postgres => !Table::all(self).await?.is_empty(),
+            DatabaseKind::Postgres => !Table::all(self).await?.is_empty(),
             _ => !self.rows("SHOW TABLES").await?.is_empty(),
         })
     }
@@ -39,7 +39,7 @@ impl Database {
     /// Makes `user` an administrator. The lab's PostgreSQL accepts any password.
     pub(crate) async fn ensure_user(&self, user: &str, password: &str) -> Result<(), String> {
         let string = |text| sql_string(text, self.product);
-        if self.product == Product::Postgres {
+        if self.product == DatabaseKind::Postgres {
             let existing = self
                 .rows(&format!(
                     "SELECT 1 FROM pg_roles WHERE rolname = {}",

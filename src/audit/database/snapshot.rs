@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 
 use super::table::Table;
 use super::{Database, trigger};
@@ -83,7 +83,7 @@ impl Snapshot {
     }
 
     /// Returns a script that fills every table from its copy.
-    pub(crate) fn script(&self, product: Product) -> String {
+    pub(crate) fn script(&self, product: DatabaseKind) -> String {
         let (begin, finally) = without_constraints(product);
         let tables: String = self.0.iter().map(|it| it.rewrite(product)).collect();
         format!("{begin};\n{tables}COMMIT; {finally};\n")
@@ -117,7 +117,7 @@ impl Snapshot {
             }
             // Some of PostgreSQL's types, such as `json`, cannot be compared.
             let row = match database.product {
-                Product::Postgres => format!("ROW({})::text", table.columns),
+                DatabaseKind::Postgres => format!("ROW({})::text", table.columns),
                 _ => table.columns.clone(),
             };
             let missing = format!(
@@ -175,13 +175,13 @@ impl Snapshot {
 
 impl SavedTable {
     /// With ascending keys, this finds all new rows without a scan.
-    fn delete_appended_rows(&self, product: Product) -> Option<String> {
+    fn delete_appended_rows(&self, product: DatabaseKind) -> Option<String> {
         let key = self.table.key.as_ref()?;
         let last = format!("SELECT {key} FROM {} ORDER BY 1 DESC LIMIT 1", self.copy);
         Some(format!("{} WHERE {key} > ({last});", self.delete(product)))
     }
 
-    fn delete_new_rows(&self, product: Product) -> Option<String> {
+    fn delete_new_rows(&self, product: DatabaseKind) -> Option<String> {
         let key = self.table.key.as_ref()?;
         let saved = format!(
             "SELECT 1 FROM {} saved WHERE saved.{key} = {}.{key}",
@@ -193,9 +193,9 @@ impl SavedTable {
         ))
     }
 
-    fn rewrite(&self, product: Product) -> String {
+    fn rewrite(&self, product: DatabaseKind) -> String {
         let Table { name, columns, .. } = &self.table;
-        let overriding = if product == Product::Postgres {
+        let overriding = if product == DatabaseKind::Postgres {
             "OVERRIDING SYSTEM VALUE"
         } else {
             ""
@@ -207,7 +207,7 @@ impl SavedTable {
         )
     }
 
-    fn delete(&self, product: Product) -> String {
+    fn delete(&self, product: DatabaseKind) -> String {
         format!("DELETE FROM {} {}", only(product), self.table.name)
     }
 
@@ -220,8 +220,8 @@ impl SavedTable {
 }
 
 /// Returns the word that excludes the rows of inheriting tables.
-fn only(product: Product) -> &'static str {
-    if product == Product::Postgres {
+fn only(product: DatabaseKind) -> &'static str {
+    if product == DatabaseKind::Postgres {
         "ONLY"
     } else {
         ""
@@ -229,9 +229,9 @@ fn only(product: Product) -> &'static str {
 }
 
 /// Returns the statements before and after a transaction without foreign keys and triggers.
-fn without_constraints(product: Product) -> (&'static str, &'static str) {
+fn without_constraints(product: DatabaseKind) -> (&'static str, &'static str) {
     match product {
-        Product::Postgres => (
+        DatabaseKind::Postgres => (
             "BEGIN; SET LOCAL session_replication_role = replica",
             "ROLLBACK",
         ),
@@ -261,7 +261,7 @@ async fn checksums(
     tables: &[SavedTable],
 ) -> Result<Vec<Option<String>>, String> {
     let query = |name: &String| match database.product {
-        Product::Postgres => {
+        DatabaseKind::Postgres => {
             format!("SELECT COUNT(*) || ' ' || SUM(xmin::text::bigint) FROM ONLY {name};")
         }
         _ => format!("CHECKSUM TABLE {name};"),

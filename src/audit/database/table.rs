@@ -1,6 +1,6 @@
 //! Lists the shop's tables, without the copies of snapshots.
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 
@@ -35,7 +35,7 @@ pub(super) struct Table {
 impl Table {
     pub(super) async fn all(database: &Database) -> Result<Vec<Self>, String> {
         let sql = match database.product {
-            Product::Postgres => POSTGRES_TABLES.to_string(),
+            DatabaseKind::Postgres => POSTGRES_TABLES.to_string(),
             _ => MYSQL_TABLES.replace("$SYSTEM", MYSQL_SYSTEM_SCHEMAS),
         };
         let tables = database.rows(&sql).await?.into_iter().map(|row| Self {

@@ -1,6 +1,6 @@
 //! Keeps triggers from firing during a reset.
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 
 use super::{Database, MYSQL_SYSTEM_SCHEMAS};
 use crate::file::quoting::{sql_name, sql_string};
@@ -11,7 +11,7 @@ const POSTGRES_CHANGES: &str = "
     FROM pg_trigger WHERE tgenabled IN ('A', 'R')";
 
 pub(super) async fn exempt_resets(database: &Database) -> Result<(), String> {
-    if database.product != Product::Postgres {
+    if database.product != DatabaseKind::Postgres {
         return add_guards(database).await;
     }
     for sql in database.values(POSTGRES_CHANGES).await? {

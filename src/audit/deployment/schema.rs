@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use flashlock_document::shell_word;
-use flashlock_lab::server::{Product, mysql, named};
+use flashlock_lab::server::{DatabaseKind, mysql, named};
 use flashlock_platform::print_notice;
 
 use super::dump::Dump;
@@ -33,7 +33,7 @@ pub(super) async fn load(
     file: Option<&Path>,
 ) -> Result<(), String> {
     let admin = connect(servers, &Login::of_new_database(servers.product)).await?;
-    if servers.product != Product::Postgres {
+    if servers.product != DatabaseKind::Postgres {
         admin.run(MYSQL_SETTINGS).await?;
     }
     if let Some(file) = file {
@@ -51,7 +51,7 @@ pub(super) async fn load(
 
 pub(super) async fn connect(servers: &Servers, login: &Login) -> Result<Database, String> {
     let mut url = servers.database_url(login, None);
-    if servers.product == Product::Postgres {
+    if servers.product == DatabaseKind::Postgres {
         // The driver would take these from the user's environment.
         url += &format!("?sslmode=disable&hostaddr={}", servers.database.node.ip);
     }
@@ -78,7 +78,7 @@ async fn load_file(
     }
     admin.ensure_database(name).await?;
 
-    let client = if servers.product == Product::Postgres {
+    let client = if servers.product == DatabaseKind::Postgres {
         for role in dump.missing_roles() {
             admin.ensure_user(role, "").await?;
         }
@@ -132,7 +132,7 @@ pub(super) async fn save(
     cache: &Path,
 ) -> Result<(), String> {
     let mut variables = servers.variables(None);
-    let dump = if servers.product == Product::Postgres {
+    let dump = if servers.product == DatabaseKind::Postgres {
         format!("pg_dumpall {POSTGRES_OPTIONS}")
     } else {
         // MariaDB's client dumps generated columns, which MySQL refuses to load. The rows therefore

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use flashlock_lab::server::rabbitmq::RABBITMQ;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_lab::server::{self, Product, ServerKind, mysql};
+use flashlock_lab::server::{self, DatabaseKind, ServerKind, mysql};
 use flashlock_lab::{Lab, LabError, Node};
 use futures::future::OptionFuture;
 
@@ -16,7 +16,7 @@ use crate::secrets::Secrets;
 pub(super) const DEFAULT_DATABASE: &str = "flashlock";
 
 pub(super) struct Servers {
-    pub product: Product,
+    pub product: DatabaseKind,
     pub database: Server,
     pub redis: Option<Server>,
     pub rabbitmq: Option<Server>,
@@ -41,10 +41,10 @@ impl Servers {
     pub(super) async fn start(
         lab: &Lab,
         launch: &Launch,
-        product: Product,
+        product: DatabaseKind,
         secrets: &Secrets,
     ) -> Result<Self, LabError> {
-        if product == Product::Mysql && mysql::program().is_none() {
+        if product == DatabaseKind::Mysql && mysql::program().is_none() {
             return Err(LabError::other(format!(
                 "MySQL is not installed. {} `--database mariadb` uses MariaDB instead.",
                 mysql::HOW_TO_INSTALL
@@ -114,9 +114,9 @@ impl Servers {
             .split([' ', '-'])
             .next();
         let product = match self.product {
-            Product::Postgres => "PostgreSQL",
-            Product::Mysql => "MySQL",
-            Product::Mariadb | Product::Sqlite => "MariaDB",
+            DatabaseKind::Postgres => "PostgreSQL",
+            DatabaseKind::Mysql => "MySQL",
+            DatabaseKind::Mariadb | DatabaseKind::Sqlite => "MariaDB",
         };
         format!("{product} {}", version.unwrap_or_default())
     }
@@ -157,7 +157,7 @@ impl Servers {
     }
 
     pub(super) fn database_url(&self, login: &Login, proxy: Option<Ipv4Addr>) -> String {
-        let scheme = if self.product == Product::Postgres {
+        let scheme = if self.product == DatabaseKind::Postgres {
             "postgres"
         } else {
             "mysql"
@@ -167,7 +167,7 @@ impl Servers {
 
     fn jdbc_url(&self, proxy: Option<Ipv4Addr>) -> String {
         let login = &self.database.login;
-        let scheme = if self.product == Product::Postgres {
+        let scheme = if self.product == DatabaseKind::Postgres {
             "postgresql"
         } else {
             "mysql"
@@ -237,8 +237,8 @@ impl Server {
 }
 
 impl Login {
-    pub(super) fn of_new_database(product: Product) -> Self {
-        let user = if product == Product::Postgres {
+    pub(super) fn of_new_database(product: DatabaseKind) -> Self {
+        let user = if product == DatabaseKind::Postgres {
             "flashlock"
         } else {
             "root"

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -15,7 +15,7 @@ pub(crate) const MAIN_PROGRAM: &str = "shop";
 #[derive(Debug)]
 pub(crate) struct Launch {
     pub directory: PathBuf,
-    pub database: Product,
+    pub database: DatabaseKind,
     pub database_account: Account,
     pub redis: Option<Account>,
     pub rabbitmq: Option<Account>,

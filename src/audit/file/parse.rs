@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use serde::Deserialize;
 use serde_json::Value;
 use toml::Spanned;
@@ -218,14 +218,14 @@ impl Source<'_> {
         self.query(Spanned::new(sql.span(), sql.into_inner().into()))
     }
 
-    fn database(self, name: Option<Spanned<String>>) -> Result<Product, Mistake> {
+    fn database(self, name: Option<Spanned<String>>) -> Result<DatabaseKind, Mistake> {
         let Some(name) = name else {
-            return Ok(Product::Postgres);
+            return Ok(DatabaseKind::Postgres);
         };
         match name.get_ref().trim().to_lowercase().as_str() {
-            "postgres" | "postgresql" => Ok(Product::Postgres),
-            "mariadb" => Ok(Product::Mariadb),
-            "mysql" => Ok(Product::Mysql),
+            "postgres" | "postgresql" => Ok(DatabaseKind::Postgres),
+            "mariadb" => Ok(DatabaseKind::Mariadb),
+            "mysql" => Ok(DatabaseKind::Mysql),
             _ => Err(Mistake::at(
                 self.line_at(name.span().start),
                 "`database` must be \"postgres\", \"mariadb\" or \"mysql\"",

@@ -1,6 +1,6 @@
 //! Fills in the placeholders of SQL, Redis and shell commands, so that each value stays one value.
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 
 use super::template::{self, Context, ENV_PREFIX, Variables};
 
@@ -26,8 +26,12 @@ enum Syntax {
 }
 
 /// Outside quotes, a value becomes a string literal unless it is a number or a single word.
-pub(crate) fn sql(text: &str, variables: &Variables, product: Product) -> Result<String, String> {
-    let syntax = if product == Product::Postgres {
+pub(crate) fn sql(
+    text: &str,
+    variables: &Variables,
+    product: DatabaseKind,
+) -> Result<String, String> {
+    let syntax = if product == DatabaseKind::Postgres {
         Syntax::Postgres
     } else {
         Syntax::Mysql
@@ -53,15 +57,15 @@ pub(crate) fn sql(text: &str, variables: &Variables, product: Product) -> Result
     })
 }
 
-pub(crate) fn sql_string(value: &str, product: Product) -> String {
+pub(crate) fn sql_string(value: &str, product: DatabaseKind) -> String {
     format!(
         "'{}'",
-        escape_sql(value, '\'', product != Product::Postgres)
+        escape_sql(value, '\'', product != DatabaseKind::Postgres)
     )
 }
 
-pub(crate) fn sql_name(name: &str, product: Product) -> String {
-    let quote = if product == Product::Postgres {
+pub(crate) fn sql_name(name: &str, product: DatabaseKind) -> String {
+    let quote = if product == DatabaseKind::Postgres {
         '"'
     } else {
         '`'
@@ -241,12 +245,12 @@ mod tests {
         assert_eq!(
             render(
                 "/* it's */ '{{a}}', {{a}}, E'''{{a}}', {{n}}",
-                Product::Postgres
+                DatabaseKind::Postgres
             ),
             r"/* it's */ 'x'' \', 'x'' \', E'''x'' \\', 7"
         );
         assert_eq!(
-            render(r#"'\'{{a}}', "{{a}}""#, Product::Mysql),
+            render(r#"'\'{{a}}', "{{a}}""#, DatabaseKind::Mysql),
             r#"'\'x'' \\', "x' \\""#
         );
     }

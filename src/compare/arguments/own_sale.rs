@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flashlock_analysis::plan::{OwnSale, Plan, Servers};
 use flashlock_analysis::requirements::{COUNT_MAX, Requirements};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{DEFAULT_BATCH_MAX, Guard};
 use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, Design, RunConditions};
 use flashlock_trial::spike::SALE_LIMIT;
@@ -96,7 +96,7 @@ fn conditions(plan: &Plan, requirements: &Requirements) -> Result<RunConditions,
     };
     if plan.servers == Servers::Lab {
         // SQLite has no network.
-        let default_ms = (plan.database != Product::Sqlite).then_some(CROSS_ZONE_RTT_MS);
+        let default_ms = (plan.database != DatabaseKind::Sqlite).then_some(CROSS_ZONE_RTT_MS);
         conditions.rtt_ms = agree("rtt_ms", flags.rtt_ms, requirements.rtt_ms)?.or(default_ms);
         conditions.hold_ms = agree("hold_ms", flags.hold_ms, requirements.hold_ms)?;
     }

@@ -2,7 +2,7 @@
 
 use flashlock_analysis::plan::Plan;
 use flashlock_lab::adapter::protocol::Backend;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::plan::Parameter;
 
 use super::can_run_ordinary;
@@ -31,7 +31,7 @@ pub(crate) fn validate(plan: &Plan) -> Result<(), String> {
             return Err(format!("{delay} needs --servers lab, and no --target"));
         }
     }
-    if plan.sets(Parameter::HoldMs) && plan.database == Product::Sqlite {
+    if plan.sets(Parameter::HoldMs) && plan.database == DatabaseKind::Sqlite {
         return Err("hold_ms needs --database postgres, mariadb or mysql".to_string());
     }
     if plan.sets(Parameter::Processes) && plan.target.is_some() {
@@ -52,8 +52,8 @@ pub(crate) fn validate(plan: &Plan) -> Result<(), String> {
 /// Fails if the database cannot wait for a standby.
 fn validate_standby(plan: &Plan) -> Result<(), &'static str> {
     match (plan.database, plan.database_durability.as_deref()) {
-        (Product::Sqlite, _) => Err("replicated needs --database postgres, mariadb or mysql"),
-        (Product::Postgres, Some("second")) => {
+        (DatabaseKind::Sqlite, _) => Err("replicated needs --database postgres, mariadb or mysql"),
+        (DatabaseKind::Postgres, Some("second")) => {
             Err("replicated needs synchronous_commit, which --database-durability second turns off")
         }
         _ => Ok(()),
@@ -67,7 +67,7 @@ fn validate_locks(plan: &Plan) -> Result<(), &'static str> {
         Ok(())
     } else if !plan.is_in_lab() {
         Err("--lock needs --servers lab, and no --target")
-    } else if plan.database == Product::Sqlite {
+    } else if plan.database == DatabaseKind::Sqlite {
         Err("--lock needs --database postgres, mariadb or mysql")
     } else if plan.vary.is_some() {
         Err("--lock cannot be combined with --vary")

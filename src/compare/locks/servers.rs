@@ -4,7 +4,7 @@ use std::io;
 
 use flashlock_analysis::plan::Plan;
 use flashlock_lab::adapter::protocol::Backend;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, LabError, Node};
 use flashlock_trial::testbed::Servers;
@@ -56,8 +56,8 @@ async fn start(
     };
     let is_database = matches!(
         (backend, plan.database),
-        (Backend::Postgres, Product::Postgres)
-            | (Backend::Mysql, Product::Mysql | Product::Mariadb)
+        (Backend::Postgres, DatabaseKind::Postgres)
+            | (Backend::Mysql, DatabaseKind::Mysql | DatabaseKind::Mariadb)
     );
     if !is_database {
         topology.servers.push(server(plan, backend));

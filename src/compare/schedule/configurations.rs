@@ -208,7 +208,7 @@ impl Planner {
                 ..Load::default()
             },
             conditions: Conditions {
-                database: self.plan.database.family(),
+                database: self.plan.database,
                 ..Conditions::default()
             },
             block,

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::StrategyKind;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -26,21 +26,21 @@ pub struct FaultPlan {
     #[arg(long, hide = true, alias = "dry-run")]
     pub spare: bool,
     /// Database that stores the orders. MariaDB stands in for MySQL if that is not installed
-    #[arg(long, default_value_t, value_parser = Product::parser(|it| it.server().is_some()))]
+    #[arg(long, default_value_t, value_parser = DatabaseKind::parser(|it| it.server().is_some()))]
     #[serde(
         default,
         skip_serializing_if = "is_postgres",
         serialize_with = "family"
     )]
-    pub database: Product,
+    pub database: DatabaseKind,
 }
 
-fn is_postgres(database: &Product) -> bool {
-    *database == Product::Postgres
+fn is_postgres(database: &DatabaseKind) -> bool {
+    *database == DatabaseKind::Postgres
 }
 
 /// A stored plan names only the family. The run's `environment.json` names the product.
-fn family<S: Serializer>(database: &Product, out: S) -> Result<S::Ok, S::Error> {
+fn family<S: Serializer>(database: &DatabaseKind, out: S) -> Result<S::Ok, S::Error> {
     database.family().serialize(out)
 }
 
@@ -52,7 +52,7 @@ impl FaultPlan {
             strategies: Vec::new(),
             profile: Profile::Full,
             spare: false,
-            database: Product::Postgres,
+            database: DatabaseKind::Postgres,
         }
     }
 
@@ -142,13 +142,17 @@ mod tests {
     fn a_stored_plan_names_the_family_of_any_database_but_postgres() {
         let selection = r#""only":["db_slow"],"strategies":[],"profile":"full","spare":false"#;
         for (database, field, read) in [
-            (Product::Postgres, "", Product::Postgres),
+            (DatabaseKind::Postgres, "", DatabaseKind::Postgres),
             (
-                Product::Mariadb,
+                DatabaseKind::Mariadb,
                 r#","database":"mariadb""#,
-                Product::Mariadb,
+                DatabaseKind::Mariadb,
             ),
-            (Product::Mysql, r#","database":"mariadb""#, Product::Mariadb),
+            (
+                DatabaseKind::Mysql,
+                r#","database":"mariadb""#,
+                DatabaseKind::Mariadb,
+            ),
         ] {
             let plan = FaultPlan {
                 database,

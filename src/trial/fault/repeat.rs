@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use flashlock_lab::server::{Database, Product};
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::{Lab, LabError};
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -19,8 +19,8 @@ use crate::plan::RunConditions;
 pub async fn repeat(dir: &Path) -> Result<(), LabError> {
     let plan = read_json(dir, "plan.json")?;
     let environment = read_json(dir, "environment.json")?;
-    let version = environment[Database::Mariadb.to_string()]["version"].as_str();
-    let database = version.map_or(Product::Postgres, Product::of_mysql_family);
+    let version = environment[DatabaseKind::Mariadb.to_string()]["version"].as_str();
+    let database = version.map_or(DatabaseKind::Postgres, DatabaseKind::of_mysql_family);
     let mut conditions = RunConditions::deserialize(&plan).map_err(LabError::other)?;
     let injection = if plan["spare"] == true {
         Injection::DryRun

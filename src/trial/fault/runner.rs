@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flashlock_document::progress::Progress;
 use flashlock_document::text::text;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, LabError};
 use futures::future::try_join_all;
@@ -16,7 +16,7 @@ use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::installed::Selection;
 use crate::plan::{RunConditions, Variant, servers_of};
-use crate::run_directory::{begin, describe_with, planned_scenarios};
+use crate::run_directory::{begin, describe, planned_scenarios};
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;
@@ -66,7 +66,7 @@ pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
     let lab = Lab::new()?;
     let mut environment = selection.environment();
     environment.extend([planned_scenarios(cells.len())]);
-    describe_with(out, &[lab.start(server, &[]).await?], environment).await?;
+    describe(out, &[lab.start(server, &[]).await?], environment).await?;
     let runner = CellRunner::new(&lab, database, RunConditions::default(), injection(&plan));
     run_jobs(&runner, jobs(&cells, out)).await
 }
@@ -77,7 +77,7 @@ pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
 pub async fn run_cells(
     lab: &Lab,
     cells: &[Cell],
-    database: Product,
+    database: DatabaseKind,
     conditions: RunConditions,
     out: &Path,
 ) -> Result<(), LabError> {

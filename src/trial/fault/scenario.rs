@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flashlock_lab::server::{Database, Product};
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::{Lab, LabError};
 use flashlock_platform::print_notice;
 use flashlock_service::domain::activity::{Booking, Guard};
@@ -32,7 +32,7 @@ const FAILED_STARTS_MAX: usize = 2;
 /// Runs cells one after another, on one testbed for as long as they can share it.
 pub(super) struct CellRunner<'a> {
     lab: &'a Lab,
-    database: Product,
+    database: DatabaseKind,
     conditions: RunConditions,
     pub injection: Injection,
     testbed: Option<FaultTestbed>,
@@ -61,13 +61,13 @@ pub(super) fn setup(cell: &Cell, injection: Injection) -> Setup {
 impl<'a> CellRunner<'a> {
     pub(super) fn new(
         lab: &'a Lab,
-        database: Product,
+        database: DatabaseKind,
         conditions: RunConditions,
         injection: Injection,
     ) -> Self {
         // MySQL initializes its data directory for several seconds, on all cores.
         let starts = match database {
-            Product::Mysql => 1,
+            DatabaseKind::Mysql => 1,
             _ => Semaphore::MAX_PERMITS,
         };
         Self {
@@ -96,7 +96,7 @@ impl<'a> CellRunner<'a> {
             Injection::Enabled => ATTEMPTS_MAX,
             Injection::DryRun => 1,
         };
-        let mut scenario = scenario(cell, self.database.family(), attempts_max, file);
+        let mut scenario = scenario(cell, self.database, attempts_max, file);
         scenario.trial = self.trial(cell);
         // The wait comes first, so that it does not count against the time limit of the start.
         if self.testbed.is_none() {
@@ -112,7 +112,7 @@ impl<'a> CellRunner<'a> {
     /// Returns the trial of `cell` under the conditions, except for the number of processes: a
     /// scenario always has a victim and a rival.
     fn trial(&self, cell: &Cell) -> Trial {
-        let mut trial = self.conditions.apply(trial(cell, self.database.family()));
+        let mut trial = self.conditions.apply(trial(cell, self.database));
         trial.conditions.processes = None;
         if let Some(skus) = self.conditions.skus {
             // With fewer units, a purchase would lock all buckets instead of one.
@@ -180,7 +180,7 @@ impl Experiment for CellRun<'_, '_> {
     }
 }
 
-fn scenario(cell: &Cell, database: Database, attempts_max: u32, file: &Path) -> Scenario {
+fn scenario(cell: &Cell, database: DatabaseKind, attempts_max: u32, file: &Path) -> Scenario {
     let trial = trial(cell, database);
     Scenario {
         prediction: Some(prediction(cell, &trial)),
@@ -195,7 +195,7 @@ fn scenario(cell: &Cell, database: Database, attempts_max: u32, file: &Path) -> 
     }
 }
 
-fn trial(cell: &Cell, database: Database) -> Trial {
+fn trial(cell: &Cell, database: DatabaseKind) -> Trial {
     let is_lock = cell.strategy.spec().family == Family::Lock;
     let trial = Trial {
         subject: Subject::of_service(

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use flashlock_lab::partition::Partition;
 use flashlock_lab::proxy::Proxy;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::zookeeper::{ENSEMBLE, ZOOKEEPER};
 use flashlock_lab::{Lab, LabError, Node};
 use flashlock_service::strategy::Flaw;
@@ -85,7 +85,7 @@ pub struct FaultTestbed {
     /// write that can take seconds.
     pub zookeeper: Option<Client>,
     pub current: ScenarioState,
-    product: Product,
+    product: DatabaseKind,
     sql: AnyPool,
 }
 
@@ -104,13 +104,13 @@ pub struct ScenarioState {
 /// Returns the topology with a rival and a victim that sells the configuration of `subject`.
 pub fn topology(
     lab: &Lab,
-    database: Product,
+    database: DatabaseKind,
     subject: &Trial,
     setup: Setup,
 ) -> io::Result<Topology> {
     let unsupported = || io::Error::other("fault scenarios need a database server");
     let mut servers = vec![Server::new(database.server().ok_or_else(unsupported)?)];
-    if database == Product::Mariadb {
+    if database == DatabaseKind::Mariadb {
         // Replication and delayed commits need the binary log, which MySQL keeps by default.
         servers[0].add_options("--log-bin=binlog");
     }
@@ -172,7 +172,11 @@ pub fn topology(
 
 impl FaultTestbed {
     /// Starts a topology that has a database of `product` and a proxied service.
-    pub async fn start(lab: &Lab, product: Product, topology: Topology) -> Result<Self, LabError> {
+    pub async fn start(
+        lab: &Lab,
+        product: DatabaseKind,
+        topology: Topology,
+    ) -> Result<Self, LabError> {
         let victim = topology.services.iter().position(|it| it.is_proxied);
         let victim = victim.ok_or(LabError::other("the topology has no victim"))?;
         let all = Testbed::start(lab, topology).await?;

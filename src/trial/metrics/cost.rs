@@ -1,6 +1,6 @@
 //! Metrics that are computed from the resource counters of services and servers.
 
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::flashlock::FLASHLOCK;
 use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::mysql::MYSQL;
@@ -44,7 +44,7 @@ pub const COST: &[Metric] = &[
 fn has_all_cpu_counters(history: &History) -> bool {
     let has_cpu = |names: &[&str]| history.work(Phase::Selling, names, "cpu_us").is_some();
     let has_lock_server = history.trial.server().is_some();
-    (history.trial.conditions.database == Database::Sqlite || has_cpu(DATABASES))
+    (history.trial.conditions.database == DatabaseKind::Sqlite || has_cpu(DATABASES))
         && (!has_lock_server || has_cpu(&lock_servers()))
 }
 
@@ -89,7 +89,7 @@ fn log_syncs(history: &History) -> Part {
     match history.lasts_s(Phase::Selling) {
         // PostgreSQL backends publish statistics at most once per second, so a short trial would
         // include the syncs of earlier trials.
-        Some(..5.0) if history.trial.conditions.database == Database::Postgres => Mean(None),
+        Some(..5.0) if history.trial.conditions.database == DatabaseKind::Postgres => Mean(None),
         _ => per_order(history, DATABASES, "log_syncs"),
     }
 }

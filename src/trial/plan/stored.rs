@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use flashlock_lab::adapter::protocol::Backend;
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +28,7 @@ pub(super) struct StoredTrial {
     block: u16,
     strategy: String,
     guard: String,
-    database: Database,
+    database: DatabaseKind,
     booking: Booking,
     is_twin: bool,
     stock: u32,
@@ -94,7 +94,7 @@ impl From<Trial> for StoredTrial {
             block: trial.block,
             strategy: strategy.to_string(),
             guard,
-            database,
+            database: database.family(),
             booking,
             is_twin: trial.is_twin,
             stock,

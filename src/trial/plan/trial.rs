@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ pub struct Trial {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Conditions {
     /// The database that stores the orders.
-    pub database: Database,
+    pub database: DatabaseKind,
     /// The latency that is added to each round trip to a server.
     pub rtt_ms: f64,
     /// The delay that is added to each stock write while its row is locked.

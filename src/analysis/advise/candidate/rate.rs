@@ -2,7 +2,7 @@
 
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::metrics::ROUND_TRIP;
 use flashlock_trial::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
 use flashlock_trial::plan::{Contention, Front};
@@ -93,11 +93,11 @@ impl Candidate<'_> {
         self.other_database().is_some() || self.lacks_standby() || self.products_ratio() < 1.0
     }
 
-    pub(super) fn other_database(&self) -> Option<Product> {
-        let stands_in = |it| it == Product::Mysql && self.run.has_stand_in();
+    pub(super) fn other_database(&self) -> Option<DatabaseKind> {
+        let stands_in = |it| it == DatabaseKind::Mysql && self.run.has_stand_in();
         self.requirements
             .database
-            .filter(|it| *it != self.row.product && !stands_in(*it) && !self.run.is_remote())
+            .filter(|it| *it != self.row.database() && !stands_in(*it) && !self.run.is_remote())
     }
 
     pub(super) fn lacks_standby(&self) -> bool {

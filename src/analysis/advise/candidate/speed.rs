@@ -2,7 +2,7 @@
 
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::spike::time_limit;
 
@@ -52,13 +52,13 @@ impl Candidate<'_> {
     /// Says in one line what the estimate assumes about the parts of the deployment that the run lacked.
     pub(crate) fn assumed(&self) -> Option<Text> {
         self.speed().filter(|_| !self.run.is_own_sale())?;
-        let name = |product: Product| by_id::server(&product.to_string());
+        let name = |product: DatabaseKind| by_id::server(&product.to_string());
         let assumptions = [
             self.other_database().map(|it| {
                 text!(
                     "assumed-database",
                     wanted = name(it),
-                    measured = name(self.row.product)
+                    measured = name(self.row.database())
                 )
             }),
             self.lacks_standby().then(|| text!("assumed-standby")),

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use flashlock_lab::server::Database;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
 use serde::{Serialize, Serializer};
@@ -19,7 +19,7 @@ struct Record<'a> {
     guard: Inert<'a>,
     booking: Booking,
     batch_max: u16,
-    database: Database,
+    database: DatabaseKind,
     fault: Option<Inert<'a>>,
     oversold: i64,
     metric: &'static str,
@@ -54,7 +54,7 @@ pub(in crate::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
                 guard: Inert(&guard),
                 booking: row.trial.booking(),
                 batch_max: row.trial.batch_max(),
-                database: row.trial.conditions.database,
+                database: row.database().family(),
                 fault: row.scenario.as_ref().map(|scenario| Inert(&scenario.name)),
                 oversold: row.oversold_units(),
                 metric,

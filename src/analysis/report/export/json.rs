@@ -197,7 +197,7 @@ fn result(run: &Run, row: &Row) -> Json {
         });
     let summary = json!({
         "strategy": row.trial.strategy(),
-        "database": row.trial.conditions.database,
+        "database": row.database().family(),
         "guard": row.trial.stored_guard(),
         "booking": row.trial.booking(),
         "batch_max": row.trial.batch_max(),
@@ -263,7 +263,7 @@ fn scenario(row: &Row) -> Option<Json> {
         "variant": row.trial.variant().map(|it| it.to_string()),
         "fault": id.fault,
         "point": id.point,
-        "guard": if row.kind().has_lock() { id.guard } else { "–" },
+        "guard": if row.strategy().has_lock() { id.guard } else { "–" },
         "verdict": row.observed_verdict().to_string(),
         "expected": row.expected_verdict().to_string(),
         "is_expected": row.expectation().is_met(),

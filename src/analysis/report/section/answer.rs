@@ -13,7 +13,7 @@ use crate::run::{Row, Run};
 
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
     let rows = passed(run, overview::main_field(run));
-    let locks = Vec::from_iter(rows.iter().copied().filter(|row| row.kind().has_lock()));
+    let locks = Vec::from_iter(rows.iter().copied().filter(|row| row.strategy().has_lock()));
     let mut conclusion = headline::conclusion(run)
         .or_else(|| in_service(run, &rows, locks.first()?))
         .unwrap_or_else(|| {
@@ -34,7 +34,7 @@ fn passed(run: &Run, field: Field) -> Vec<&Row> {
 
 /// Answers from the service's conditional update among `rows`, and its fastest `lock`.
 fn in_service(run: &Run, rows: &[&Row], lock: &Row) -> Option<Conclusion> {
-    let update = (rows.iter()).find(|row| row.kind() == StrategyKind::DbConditionalUpdate)?;
+    let update = (rows.iter()).find(|row| row.strategy() == StrategyKind::DbConditionalUpdate)?;
     let mut evidence = vec![text!("answer-update", rate = format_number(rate(update)))];
     evidence.extend((!differ(run, update, lock)).then(|| text!("answer-not-significant")));
     Some(headline::with_evidence(run, update, lock, evidence))

@@ -39,7 +39,7 @@ fn options(run: &Run, dir: &str) -> Vec<String> {
         .plan_file
         .options()
         .filter(|(name, value)| is_option(run, name, value));
-    options.extend(fields.filter_map(|(name, value)| match run.product() {
+    options.extend(fields.filter_map(|(name, value)| match run.database() {
         // The plan names only the family.
         Some(product) if name == "database" => Some(format!("--database {product}")),
         _ => to_argument(name, value),

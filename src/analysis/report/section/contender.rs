@@ -59,7 +59,9 @@ pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Con
 fn is_usual(run: &Run, row: &Row, recommended: Option<&Row>) -> bool {
     let is_usual = match row.trial.subject {
         Subject::Ordinary(design) => USUAL_DESIGNS.contains(&design),
-        Subject::Strategy(_) => row.kind().has_lock() || USUAL_STRATEGIES.contains(&row.kind()),
+        Subject::Strategy(_) => {
+            row.strategy().has_lock() || USUAL_STRATEGIES.contains(&row.strategy())
+        }
         Subject::Variant(..) | Subject::Library { .. } => false,
     };
     (is_usual && row.trial.booking() == Booking::Sync)

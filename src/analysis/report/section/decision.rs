@@ -77,14 +77,14 @@ pub(in crate::report) fn shortlist(run: &Run) -> impl Iterator<Item = &Row> {
         !row.is_unguarded_lock()
             || !run
                 .choices()
-                .any(|other| other.kind() == row.kind() && !other.is_unguarded_lock())
+                .any(|other| other.strategy() == row.strategy() && !other.is_unguarded_lock())
     })
 }
 
 /// Returns one row for each strategy of the run: unbatched if possible, and with its strongest guard.
 fn strategies(run: &Run) -> Vec<&Row> {
     let representative = |kind| {
-        let rows = run.choices().filter(|row| row.kind() == kind);
+        let rows = run.choices().filter(|row| row.strategy() == kind);
         rows.max_by_key(|row| (!row.trial.is_batched(), row.trial.guard_strength()))
     };
     let kinds = distinct(CLASSIC.into_iter().chain(StrategyKind::iter()));
@@ -151,8 +151,8 @@ fn use_cases(rows: &[&Row]) -> Section {
     let rows = rows.iter().map(|row| {
         vec![
             Cell::text(row.trial.strategy().to_string()),
-            Cell::Text(by_id::mechanism(row.kind())),
-            Cell::Text(by_id::use_case(row.kind())),
+            Cell::Text(by_id::mechanism(row.strategy())),
+            Cell::Text(by_id::use_case(row.strategy())),
         ]
     });
     let table = Table::new(

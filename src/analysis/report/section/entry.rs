@@ -49,7 +49,7 @@ pub(super) fn entries(run: &Run) -> Vec<Entry<'_>> {
 
 impl<'a> Entry<'a> {
     pub(super) fn is_lock(&self) -> bool {
-        self.rows[0].kind().has_lock() && !self.rows[0].is_control()
+        self.rows[0].strategy().has_lock() && !self.rows[0].is_control()
     }
 
     /// Returns the unbatched or the batched measurement under `condition`. The control has none,
@@ -69,7 +69,7 @@ impl<'a> Entry<'a> {
         // A run can pause a lock under a guard whose throughput it does not measure.
         let paused = || {
             run.faults().iter().find(|it| {
-                it.kind() == self.rows[0].kind()
+                it.strategy() == self.rows[0].strategy()
                     && it.trial.subject.is_strategy()
                     && it.has_guard(guard)
             })

@@ -18,7 +18,7 @@ pub(in crate::report) fn description(row: &Row) -> Text {
             Effort::Batching => text!("map-batching-note"),
             Effort::Queue => text!("map-queue-note"),
         };
-        Text::Sentences(vec![by_id::mechanism(row.kind()), transactions])
+        Text::Sentences(vec![by_id::mechanism(row.strategy()), transactions])
     })
 }
 

@@ -91,7 +91,13 @@ fn in_matrix_order(run: &Run) -> Vec<&Row> {
 /// Returns one scenario for each strategy and guard, in the usual order of strategies.
 fn strategies(run: &Run) -> Vec<&Row> {
     let mut rows: Vec<_> = run.faults().iter().collect();
-    rows.sort_by_key(|row| (row.kind().spec().rank, row.trial.variant(), row.trial.way()));
+    rows.sort_by_key(|row| {
+        (
+            row.strategy().spec().rank,
+            row.trial.variant(),
+            row.trial.way(),
+        )
+    });
     rows.dedup_by_key(|row| row.strategy_label());
     rows
 }
@@ -199,7 +205,7 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
             chart.caption = text!(
                 "decision-condition",
                 facts = Text::list([
-                    by_id::server(&row.product.to_string()),
+                    by_id::server(&row.database().to_string()),
                     scenario_name(row).into()
                 ])
             );
@@ -236,7 +242,7 @@ fn featured(run: &Run) -> Vec<&str> {
         .filter(|row| row.oversold_units() > 0)
     {
         let fenced = run.faults().iter().find(|row| {
-            row.kind() == oversold.kind()
+            row.strategy() == oversold.strategy()
                 && row.trial.variant() == oversold.trial.variant()
                 && row.trial.fault() == oversold.trial.fault()
                 && row.has_guard(Guard::Fence)

@@ -164,7 +164,7 @@ fn name(design: &Row) -> Text {
     match Effort::of(design) {
         Effort::Transaction => design.design_label(),
         Effort::Batching if design.trial.is_ordinary_batch() => design.design_label(),
-        Effort::Batching if design.kind() == StrategyKind::DbConditionalUpdate => {
+        Effort::Batching if design.strategy() == StrategyKind::DbConditionalUpdate => {
             text!("map-batching")
         }
         Effort::Batching => Text::list([text!("map-batching"), design.strategy_label()]),

@@ -93,18 +93,20 @@ impl PausedLocks {
         let paused = || {
             run.faults()
                 .iter()
-                .filter(|row| row.kind().has_lock() && !row.is_control() && row.has_guard(guard))
+                .filter(|row| {
+                    row.strategy().has_lock() && !row.is_control() && row.has_guard(guard)
+                })
                 .filter(|row| row.is_fault_confirmed())
                 .filter(|row| {
                     row.scenario_id()
                         .is_some_and(|id| id.fault == "holder_pause")
                 })
         };
-        let total = distinct(paused().map(Row::kind)).len();
+        let total = distinct(paused().map(Row::strategy)).len();
         let oversold = distinct(
             paused()
                 .filter(|row| row.oversold_units() > 0)
-                .map(Row::kind),
+                .map(Row::strategy),
         )
         .len();
         (total > 0).then_some(Self { total, oversold })
@@ -172,7 +174,7 @@ pub(super) fn lower_bounds(run: &Run) -> Option<Text> {
 pub(super) fn flattery(run: &Run) -> Option<Text> {
     let uses = |server| {
         run.choices()
-            .any(|row| row.kind().spec().server == Some(server))
+            .any(|row| row.strategy().spec().server == Some(server))
     };
     let single = [Server::Zookeeper, Server::Etcd]
         .into_iter()

@@ -309,7 +309,7 @@ fn risks(run: &Run, row: &Row) -> Text {
             stall = stall_label(row.worst_stall())
         ));
     }
-    if row.kind().has_lock() && row.stall_before_write() != Stall::None {
+    if row.strategy().has_lock() && row.stall_before_write() != Stall::None {
         risks.push(text!(
             "risk-holder",
             stall = stall_label(row.stall_before_write())

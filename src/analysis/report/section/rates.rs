@@ -81,7 +81,7 @@ pub(super) fn bar(run: &Run, row: &Row, label: Text) -> Option<Bar> {
         label,
         orders_per_s: row.throughput()?,
         p99_ms: None,
-        is_lock: row.trial.subject.is_library() || kind.unwrap_or(row.kind()).has_lock(),
+        is_lock: row.trial.subject.is_library() || kind.unwrap_or(row.strategy()).has_lock(),
         is_unsafe: matches!(
             safety_problem(run, row),
             Some(Cell::Status {

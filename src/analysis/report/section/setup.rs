@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use flashlock_document::citation::version;
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::Booking;
 use flashlock_trial::metrics::{COMMIT, ROUND_TRIP};
 use flashlock_trial::plan::{Parameter, Transactions};
@@ -156,7 +156,7 @@ pub(in crate::report) fn machine(run: &Run, conditions: &[Condition]) -> Vec<Tex
 
 /// Says so if the run measured a database server without recording the encryption of its link.
 pub(super) fn unknown_encryption(run: &Run) -> Option<Text> {
-    let has_link = run.results().first()?.product != Product::Sqlite && !run.is_remote();
+    let has_link = run.results().first()?.database() != DatabaseKind::Sqlite && !run.is_remote();
     (has_link && run.database_fact(TLS_FIELD).is_none()).then(|| text!("setup-tls-unknown"))
 }
 
@@ -200,10 +200,10 @@ fn values(rows: &[&Row], value: impl Fn(&Row) -> f64) -> Option<String> {
 
 /// Names the database and its major version, which has two parts except for PostgreSQL.
 fn database(run: &Run) -> Option<Text> {
-    let product = run.product()?;
+    let product = run.database()?;
     let (field, parts) = match product {
-        Product::Postgres => ("server_version", 1),
-        Product::Mariadb | Product::Mysql | Product::Sqlite => ("version", 2),
+        DatabaseKind::Postgres => ("server_version", 1),
+        DatabaseKind::Mariadb | DatabaseKind::Mysql | DatabaseKind::Sqlite => ("version", 2),
     };
     let mut name = by_id::server(&product.to_string());
     if let Some(version) = run.database_fact(field) {

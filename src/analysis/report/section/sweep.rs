@@ -123,7 +123,7 @@ fn series(run: &Run, configurations: &[&Row], conditions: &[Condition]) -> Vec<S
         !row.is_unguarded_lock()
             || !configurations
                 .iter()
-                .any(|it| it.kind() == row.kind() && !it.is_unguarded_lock())
+                .any(|it| it.strategy() == row.strategy() && !it.is_unguarded_lock())
     };
 
     drawn

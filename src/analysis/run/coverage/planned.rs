@@ -1,6 +1,6 @@
 //! Reads from `environment.json` how many fault scenarios a run had planned.
 
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::fault::{Cell, FaultPlan};
 use flashlock_trial::{MATRIX_SECTION, SCENARIOS_FIELD};
@@ -28,11 +28,13 @@ fn default_count(run: &Run) -> usize {
         return plan.cells().into_iter().filter(is_in_first_matrix).count();
     }
     let plan = &run.plan;
-    if plan.database != Product::Postgres || plan.servers == Servers::Config || plan.vary.is_some()
+    if plan.database != DatabaseKind::Postgres
+        || plan.servers == Servers::Config
+        || plan.vary.is_some()
     {
         return 0;
     }
-    let strategies = run.results().iter().map(Row::kind).collect();
+    let strategies = run.results().iter().map(Row::strategy).collect();
     FaultPlan::holder_pause(strategies).cells().len()
 }
 

@@ -76,7 +76,6 @@ impl StoredRow {
             sold_out_in: self.sold_out_in,
             void: self.void,
             retries: 0,
-            product: self.trial.conditions.database.into(),
             group: Group::default(),
             slices: self.slices,
             is_disturbed: self.void > 0,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flashlock_lab::LabError;
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use sqlx::any::AnyRow;
 use sqlx::{AssertSqlSafe, Row};
 use tokio::time::sleep;
@@ -71,9 +71,9 @@ impl FaultTestbed {
     /// Returns the setting that [`Self::set_commit_delay`] changes.
     pub(crate) async fn commit_delay(&self) -> Result<String, LabError> {
         let query = match self.product {
-            Product::Postgres | Product::Sqlite => "SHOW commit_delay",
-            Product::Mariadb => "SELECT @@binlog_commit_wait_count",
-            Product::Mysql => "SELECT @@binlog_group_commit_sync_delay",
+            DatabaseKind::Postgres | DatabaseKind::Sqlite => "SHOW commit_delay",
+            DatabaseKind::Mariadb => "SELECT @@binlog_commit_wait_count",
+            DatabaseKind::Mysql => "SELECT @@binlog_group_commit_sync_delay",
         };
         self.database.administer(query).await
     }
@@ -82,16 +82,18 @@ impl FaultTestbed {
     pub(crate) async fn set_commit_delay(&self, delay: Duration) -> Result<(), LabError> {
         let delay_us = delay.as_micros();
         let statements = match self.product {
-            Product::Postgres | Product::Sqlite => format!(
+            DatabaseKind::Postgres | DatabaseKind::Sqlite => format!(
                 "ALTER SYSTEM SET commit_siblings = 0; ALTER SYSTEM SET commit_delay = {delay_us};
                  SELECT pg_reload_conf()"
             ),
             // It waits for a group that is too large to fill, or for none.
-            Product::Mariadb => format!(
+            DatabaseKind::Mariadb => format!(
                 "SET GLOBAL binlog_commit_wait_usec = {delay_us},
                      binlog_commit_wait_count = {delay_us}"
             ),
-            Product::Mysql => format!("SET GLOBAL binlog_group_commit_sync_delay = {delay_us}"),
+            DatabaseKind::Mysql => {
+                format!("SET GLOBAL binlog_group_commit_sync_delay = {delay_us}")
+            }
         };
         self.database.administer(&statements).await.map(drop)
     }
@@ -130,7 +132,7 @@ impl FaultTestbed {
     }
 
     pub(super) fn is_postgres(&self) -> bool {
-        self.product == Product::Postgres
+        self.product == DatabaseKind::Postgres
     }
 }
 

@@ -2,7 +2,7 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, LineChart, Plot, Section, Series, Status, Table};
-use flashlock_lab::server::Product;
+use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::Server;
 use flashlock_trial::fault::Fault;
 use flashlock_trial::fault::catalogue::outage::{
@@ -56,7 +56,10 @@ fn columns() -> [Column; 4] {
 
 /// Returns the scenario in which the strategy of `row` met `fault`.
 fn scenario<'a>(run: &'a Run, row: &Row, fault: &Fault) -> Option<&'a Row> {
-    let mut scenarios = run.faults().iter().filter(|it| it.kind() == row.kind());
+    let mut scenarios = run
+        .faults()
+        .iter()
+        .filter(|it| it.strategy() == row.strategy());
     scenarios.find(|it| it.scenario_id().is_some_and(|id| id.fault == fault.name))
 }
 
@@ -176,11 +179,11 @@ pub(super) fn settings(run: &Run, rows: &[&Row]) -> Vec<Text> {
 /// Names the timeouts of the outages that a reader's servers and libraries would not have.
 fn changed_timeouts(run: &Run, rows: &[&Row]) -> Option<Text> {
     let scenarios = confirmed(run, rows, &PROCESS_LOSS);
-    let database = match scenarios.first()?.product {
-        Product::Postgres => text!("outage-timeouts-postgres"),
-        Product::Mysql => text!("outage-timeouts-mysql"),
-        Product::Mariadb => text!("outage-timeouts-mariadb"),
-        Product::Sqlite => return None,
+    let database = match scenarios.first()?.database() {
+        DatabaseKind::Postgres => text!("outage-timeouts-postgres"),
+        DatabaseKind::Mysql => text!("outage-timeouts-mysql"),
+        DatabaseKind::Mariadb => text!("outage-timeouts-mariadb"),
+        DatabaseKind::Sqlite => return None,
     };
     let mut sentences = vec![text!("outage-timeouts"), database];
 
@@ -195,7 +198,7 @@ fn changed_timeouts(run: &Run, rows: &[&Row]) -> Option<Text> {
     if uses(Server::Zookeeper) && !has_freezes && !run.is_partial() {
         sentences.push(text!("outage-timeouts-tick"));
     }
-    if scenarios.iter().any(|it| it.kind().has_lock()) {
+    if scenarios.iter().any(|it| it.strategy().has_lock()) {
         sentences.push(text!("outage-timeouts-leases"));
     }
     Some(Text::Sentences(sentences))

@@ -13,14 +13,14 @@ use crate::run::{Row, Run};
 /// Names what made the strategy of `row` oversell with `guard`, followed by the causes that the fault
 /// matrix knows and this run did not try.
 pub(super) fn cell(run: &Run, row: &Row, guard: Guard) -> Cell {
-    if guard == Guard::Fence && !row.kind().has_lock() {
+    if guard == Guard::Fence && !row.strategy().has_lock() {
         return Cell::Text(text!("decision-no-lease"));
     }
     let trials: Vec<_> = run
         .rows()
         .iter()
         .filter(|it| {
-            it.kind() == row.kind() && it.trial.subject.is_strategy() && it.has_guard(guard)
+            it.strategy() == row.strategy() && it.trial.subject.is_strategy() && it.has_guard(guard)
         })
         .collect();
 

@@ -1,4 +1,4 @@
-//! The database products. [`Database`] names only their families, and cannot grow.
+//! The databases that can store the orders.
 
 use clap::ValueEnum;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -9,36 +9,13 @@ use crate::server::mariadb::MARIADB;
 use crate::server::mysql::MYSQL;
 use crate::server::postgres::POSTGRES;
 
-/// The family of the database that stores the orders.
-#[derive(
-    Debug,
-    Clone,
-    Copy,
-    Default,
-    PartialEq,
-    Eq,
-    clap::ValueEnum,
-    Serialize,
-    Deserialize,
-    strum::Display,
-)]
-#[serde(rename_all = "lowercase")]
-#[strum(serialize_all = "lowercase")]
-pub enum Database {
-    #[default]
-    Postgres,
-    /// MariaDB or MySQL. A run's `environment.json` names the product.
-    Mariadb,
-    Sqlite,
-}
-
 /// The database that stores the orders.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize, strum::Display,
 )]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
-pub enum Product {
+pub enum DatabaseKind {
     #[default]
     Postgres,
     Mariadb,
@@ -46,7 +23,7 @@ pub enum Product {
     Sqlite,
 }
 
-impl Product {
+impl DatabaseKind {
     /// Tells MariaDB from MySQL by the version that the server reports.
     pub fn of_mysql_family(version: &str) -> Self {
         if version.contains("MariaDB") {
@@ -56,11 +33,12 @@ impl Product {
         }
     }
 
-    pub fn family(self) -> Database {
+    /// Returns MariaDB for MySQL. Plans and journals store only this, and `environment.json` tells the
+    /// two apart.
+    pub fn family(self) -> Self {
         match self {
-            Self::Postgres => Database::Postgres,
-            Self::Mariadb | Self::Mysql => Database::Mariadb,
-            Self::Sqlite => Database::Sqlite,
+            Self::Mysql => Self::Mariadb,
+            other => other,
         }
     }
 
@@ -74,20 +52,10 @@ impl Product {
         }
     }
 
-    /// Returns a parser for the products that `is_allowed` accepts.
+    /// Returns a parser for the databases that `is_allowed` accepts.
     pub fn parser(is_allowed: fn(Self) -> bool) -> impl TypedValueParser<Value = Self> {
         let allowed = Self::value_variants().iter().filter(|it| is_allowed(**it));
         PossibleValuesParser::new(allowed.filter_map(Self::to_possible_value))
             .try_map(|name| Self::from_str(&name, false))
-    }
-}
-
-impl From<Database> for Product {
-    fn from(family: Database) -> Self {
-        match family {
-            Database::Postgres => Self::Postgres,
-            Database::Mariadb => Self::Mariadb,
-            Database::Sqlite => Self::Sqlite,
-        }
     }
 }
