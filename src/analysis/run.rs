@@ -49,6 +49,7 @@ pub(crate) use flashlock_trial::DURABILITY_FIELD;
 use flashlock_trial::STAND_IN_FIELD;
 use flashlock_trial::check::Verdict;
 use flashlock_trial::fault::FaultPlan;
+use flashlock_trial::metric;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
 use flashlock_trial::plan::{Design, Subject, Workload};
@@ -206,16 +207,16 @@ impl Run {
             .filter(|_| row.trial.workload.checks_model())
         {
             Some(ms) => row
-                .figure("units_sold")
+                .figure(metric::UNITS_SOLD)
                 .map(|units| units * 1e3 / ms as f64),
             None => row.figure(THROUGHPUT),
         };
-        let per_order = row.figure("cpu_us").zip(orders_per_s);
+        let per_order = row.figure(metric::CPU_US).zip(orders_per_s);
         let used = per_order.map(|(cpu_us, rate)| cpu_us * rate / 1e6);
         // Without the time of the delay proxy, the buyers' is the closest.
         let harness = row
             .figure(HARNESS_CORES.name)
-            .or(row.figure("buyers_cores"));
+            .or(row.figure(metric::BUYERS_CORES));
         self.is_busy(used.unwrap_or_default() + harness.unwrap_or_default())
     }
 
@@ -261,7 +262,11 @@ impl Run {
         self.under_load(row, TYPICAL_LOAD_PERCENT)
             .is_some_and(|load| {
                 // A short trial has too few orders for the higher percentiles.
-                let percentiles = ["booked_p50_ms", "booked_p90_ms", "booked_p99_ms"];
+                let percentiles = [
+                    metric::BOOKED_P50_MS,
+                    metric::BOOKED_P90_MS,
+                    metric::BOOKED_P99_MS,
+                ];
                 percentiles
                     .iter()
                     .any(|name| load.figure(name) > Some(SLO_LATENCY_MS))

@@ -10,14 +10,16 @@ use flashlock_service::domain::activity::Guard;
 use crate::history::History;
 use crate::journal::{Event, LockStep, Step};
 use crate::metric::Part::Mean;
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 use crate::plan::{Subject, Trial, Variant};
 
 /// The metrics that are computed from lock events.
 pub const HOLDS: &[Metric] = &[
-    row("overlap_belief_ms", "ms with two holders", |history| {
-        Mean(measure(history, overlap_ms))
-    }),
+    row(
+        metric::OVERLAP_BELIEF_MS,
+        "ms with two holders",
+        |history| Mean(measure(history, overlap_ms)),
+    ),
     row("overtaking_tokens", "tokens out of order", |history| {
         Mean(measure(history, |holds| overtaking(holds).len() as f64))
     }),

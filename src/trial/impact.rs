@@ -6,32 +6,36 @@ use crate::history::History;
 use crate::journal::Answer::{Accepted, Booked, Open, Replayed};
 use crate::journal::{Event, EventKind, Phase};
 use crate::metric::Part::{Count, Mean};
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 
 const FENCE_REJECTIONS: &str = "flashlock_fence_refusals_total";
 
 /// Throughput during a fault, recovery time, and the fault's lasting effects.
 pub const IMPACT: &[Metric] = &[
     row(
-        "selling_rate_during",
+        metric::SELLING_RATE_DURING,
         "Orders/s during the fault",
         |history| Mean(throughput_during_fault(history)),
     ),
-    row("recovery_ms", "Time to next order (ms)", |history| {
+    row(metric::RECOVERY_MS, "Time to next order (ms)", |history| {
         Mean(recovery_ms(history))
     }),
     row(
-        "refused_by_fence",
+        metric::REFUSED_BY_FENCE,
         "Writes rejected by fencing",
         |history| Count(refused_by_fence(history)),
     ),
-    row("unanswered", "Unknown outcomes", |history| {
+    row(metric::UNANSWERED, "Unknown outcomes", |history| {
         Count(unanswered(history))
     }),
-    row("unsold", "Unsold units", |history| Count(unsold(history))),
-    row("lost_acceptances", "Accepted orders lost", |history| {
-        Count(lost_acceptances(history))
+    row(metric::UNSOLD, "Unsold units", |history| {
+        Count(unsold(history))
     }),
+    row(
+        metric::LOST_ACCEPTANCES,
+        "Accepted orders lost",
+        |history| Count(lost_acceptances(history)),
+    ),
 ];
 
 /// Returns the times at which the fault was injected and ended.

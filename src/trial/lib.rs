@@ -39,7 +39,7 @@ pub mod stats;
 
 pub mod installed;
 pub mod lifecycle;
-mod metric;
+pub mod metric;
 pub mod open_files;
 pub mod queueing;
 pub mod record;

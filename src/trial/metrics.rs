@@ -22,7 +22,7 @@ use crate::impact::IMPACT;
 use crate::journal::Answer::{self, Accepted, Booked, Busy, Open, SoldOut, Unexpected};
 use crate::journal::{Call, Event, EventKind, Phase};
 use crate::metric::Part::{Count, Mean, Quantile};
-pub use crate::metric::{Metric, Part, row};
+pub use crate::metric::{self, Metric, Part, row};
 use crate::plan::Arrivals;
 use crate::stats;
 
@@ -46,25 +46,33 @@ const SIMULTANEOUS_NS: u64 = 5_000_000;
 
 /// The throughput metrics of closed-loop trials.
 pub const SPEED: &[Metric] = &[
-    row("selling_rate_per_s", "Orders/s", |history| {
+    row(metric::SELLING_RATE_PER_S, "Orders/s", |history| {
         Mean(throughput(history))
     }),
-    row("time_to_sell_out_s", "Time to sell out (s)", |history| {
-        Mean(if history.trial.workload.is_sale() {
-            own_sale::sell_out_s(history)
-        } else {
-            history.selling_s()
-        })
-    }),
-    row("accepted_per_s", "Accepted/s", |history| {
+    row(
+        metric::TIME_TO_SELL_OUT_S,
+        "Time to sell out (s)",
+        |history| {
+            Mean(if history.trial.workload.is_sale() {
+                own_sale::sell_out_s(history)
+            } else {
+                history.selling_s()
+            })
+        },
+    ),
+    row(metric::ACCEPTED_PER_S, "Accepted/s", |history| {
         Mean(accepted_per_s(history))
     }),
-    row("answers_per_s_after", "Sold-out responses/s", |history| {
-        Mean(history.refused_per_s())
-    }),
-    row("overtaken_buyers", "Overtaken buyers per sale", |history| {
-        Mean(overtaken_buyers(history))
-    }),
+    row(
+        metric::ANSWERS_PER_S_AFTER,
+        "Sold-out responses/s",
+        |history| Mean(history.refused_per_s()),
+    ),
+    row(
+        metric::OVERTAKEN_BUYERS,
+        "Overtaken buyers per sale",
+        |history| Mean(overtaken_buyers(history)),
+    ),
     row("fairness", "Jain's index of waits", |history| {
         Mean(fairness(&history.waits()))
     }),
@@ -76,16 +84,16 @@ pub const SPEED: &[Metric] = &[
 /// The latency metrics of open-loop trials. In a closed loop, coordinated omission would hide
 /// stalls.
 pub const LATENCY: &[Metric] = &[
-    row("offered_per_s", "Buyers/s", |history| {
+    row(metric::OFFERED_PER_S, "Buyers/s", |history| {
         Mean(offered(history))
     }),
-    row("booked_p50_ms", "Order p50 (ms)", |history| {
+    row(metric::BOOKED_P50_MS, "Order p50 (ms)", |history| {
         Quantile(0.50, history.waits())
     }),
-    row("booked_p90_ms", "Order p90 (ms)", |history| {
+    row(metric::BOOKED_P90_MS, "Order p90 (ms)", |history| {
         Quantile(0.90, history.waits())
     }),
-    row("booked_p99_ms", "Order p99 (ms)", |history| {
+    row(metric::BOOKED_P99_MS, "Order p99 (ms)", |history| {
         Quantile(0.99, history.waits())
     }),
     row("service_p50_ms", "Service time p50 (ms)", |history| {
@@ -94,25 +102,25 @@ pub const LATENCY: &[Metric] = &[
     row("service_p99_ms", "Service time p99 (ms)", |history| {
         Quantile(0.99, latencies_ms(history, Booked, |call| call.sent))
     }),
-    row("accepted_p50_ms", "Acceptance p50 (ms)", |history| {
+    row(metric::ACCEPTED_P50_MS, "Acceptance p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, Accepted, |call| call.due))
     }),
-    row("accepted_p99_ms", "Acceptance p99 (ms)", |history| {
+    row(metric::ACCEPTED_P99_MS, "Acceptance p99 (ms)", |history| {
         Quantile(0.99, latencies_ms(history, Accepted, |call| call.due))
     }),
     row("refused_p50_ms", "Rejection p50 (ms)", |history| {
         Quantile(0.50, latencies_ms(history, SoldOut, |call| call.due))
     }),
-    row("late_p50_ms", "Send delay p50 (ms)", |history| {
+    row(metric::LATE_P50_MS, "Send delay p50 (ms)", |history| {
         Mean(Some(stats::quantile(history.late(), 0.50)))
     }),
-    row("late_p99_ms", "Send delay p99 (ms)", |history| {
+    row(metric::LATE_P99_MS, "Send delay p99 (ms)", |history| {
         Mean(Some(stats::quantile(history.late(), 0.99)))
     }),
 ];
 
 /// The highest sustained rate in a trial with a rising arrival rate.
-pub const CAPACITY: Metric = row("capacity_per_s", "orders/s at most", |history| {
+pub const CAPACITY: Metric = row(metric::CAPACITY_PER_S, "orders/s at most", |history| {
     Mean(capacity(history))
 });
 
@@ -142,7 +150,7 @@ pub const ANSWERS: &[Metric] = &[
     row("unexpected", "Invalid responses", |history| {
         Count(history.answers(Unexpected))
     }),
-    row("buyers_cores", "Load generator cores", |history| {
+    row(metric::BUYERS_CORES, "Load generator cores", |history| {
         Mean(own_cores(history, "cpu_us"))
     }),
 ];

@@ -12,6 +12,7 @@ use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::Ordering;
 use flashlock_trial::check::Verdict;
 use flashlock_trial::fault::catalogue::outage::{NODE_FREEZE, NODE_LOSS};
+use flashlock_trial::metric;
 use flashlock_trial::metrics::outage::LONGEST_GAP;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
 use flashlock_trial::plan::{Complexity, Front, Transactions};
@@ -89,7 +90,7 @@ impl<'a> Candidate<'a> {
         if self.row.trial.front() == Some(Front::Flag) {
             reasons.push(flag_caveat());
         }
-        if let Some(cpu_us) = self.row.figure("cpu_us") {
+        if let Some(cpu_us) = self.row.figure(metric::CPU_US) {
             reasons.push(text!("reason-cpu", cpu = format!("{cpu_us:.0}")));
         }
         if self.run.purchase_durability(self.row).is_none() {
@@ -97,7 +98,7 @@ impl<'a> Candidate<'a> {
         }
 
         if self.requirements.fairness
-            && let Some(count) = self.row.figure("overtaken_buyers")
+            && let Some(count) = self.row.figure(metric::OVERTAKEN_BUYERS)
         {
             reasons.push(text!("reason-overtaken", count = format_number(count)));
         }

@@ -1,5 +1,6 @@
 //! Chooses the later trials of a comparison, by ranking its results so far as its report will.
 
+use flashlock_trial::metric;
 use flashlock_trial::plan::Trial;
 use flashlock_trial::queueing::{Demand, MAP_RATES, MAP_UNITS};
 
@@ -112,7 +113,7 @@ pub fn undecided(run: &Run) -> Vec<Trial> {
     let target_s = lenient.target_s();
     lenient.p99_ms = Some(target_s * NOISE * 1e3);
     let mut pair = best_first(Ranking::new(run, &lenient).eligible().collect());
-    pair.retain(|it| it.row.figure("undecided_buyers") <= Some(0.0));
+    pair.retain(|it| it.row.figure(metric::UNDECIDED_BUYERS) <= Some(0.0));
     pair.truncate(2);
 
     let assessments: Vec<_> = pair.iter().map(Candidate::assess).collect();

@@ -1,6 +1,7 @@
 //! The fields of `report.json` and `advise --json` that no summary shows: the named recommendations,
 //! their ties, and `redis_in_front`.
 
+use flashlock_trial::metric;
 use flashlock_trial::plan::Transactions;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
@@ -10,7 +11,6 @@ use super::ranking::{Field, Ranking, SIMILAR_WAIT, best_first};
 use crate::requirements::Requirements;
 use crate::run::{Condition, Row, Run, Standing};
 
-const LOSER_P99: &str = "loser_p99_ms";
 /// A database that answers 99% of the losers within this time needs nothing in front of it.
 const PROMPT_MS: f64 = 1000.0;
 /// Each sale runs once, so only this large a factor justifies another server.
@@ -160,8 +160,9 @@ impl<'a> RedisInFront<'a> {
     }
 
     fn need(self) -> Need {
-        let is_doubtful = |row: &Row| row.is_client_bound() || row.figure(LOSER_P99).is_none();
-        let has_sold_out = |row: &Row| row.figure("time_to_sell_out_s").is_some();
+        let is_doubtful =
+            |row: &Row| row.is_client_bound() || row.figure(metric::LOSER_P99_MS).is_none();
+        let has_sold_out = |row: &Row| row.figure(metric::TIME_TO_SELL_OUT_S).is_some();
         let without_ms = loser_p99_ms(self.without);
 
         if without_ms <= PROMPT_MS && has_sold_out(self.without) {
@@ -177,5 +178,5 @@ impl<'a> RedisInFront<'a> {
 }
 
 fn loser_p99_ms(row: &Row) -> f64 {
-    row.figure(LOSER_P99).unwrap_or(f64::INFINITY)
+    row.figure(metric::LOSER_P99_MS).unwrap_or(f64::INFINITY)
 }

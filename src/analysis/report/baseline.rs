@@ -8,6 +8,7 @@ use std::collections::HashSet;
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table, Value};
+use flashlock_trial::metric;
 use flashlock_trial::metrics::{outage, steady};
 use flashlock_trial::plan::{Subject, Workload};
 use flashlock_trial::stats::{self, LogMean};
@@ -38,19 +39,19 @@ const METRICS: &[Metric] = &[
         better: Difference::Higher,
     },
     Metric {
-        name: "capacity_per_s",
+        name: metric::CAPACITY_PER_S,
         better: Difference::Higher,
     },
     Metric {
-        name: "paid_per_s",
+        name: metric::PAID_PER_S,
         better: Difference::Higher,
     },
     Metric {
-        name: "answers_per_s_after",
+        name: metric::ANSWERS_PER_S_AFTER,
         better: Difference::Higher,
     },
     Metric {
-        name: "booked_p50_ms",
+        name: metric::BOOKED_P50_MS,
         better: Difference::Lower,
     },
     Metric {
@@ -66,7 +67,7 @@ const METRICS: &[Metric] = &[
         better: Difference::Lower,
     },
     Metric {
-        name: "cpu_us",
+        name: metric::CPU_US,
         better: Difference::Lower,
     },
 ];

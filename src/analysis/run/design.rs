@@ -4,6 +4,7 @@ use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::Verdict;
+use flashlock_trial::metric;
 use flashlock_trial::plan::{Configuration, Subject, Trial, Variant};
 
 use super::{Row, Run};
@@ -75,9 +76,9 @@ impl Alternative<'_> {
         let effect = if self.row.trial.has_checkout() {
             text!(
                 "design-deduct-effect",
-                held = format_number(self.baseline.figure("unpaid_units")?),
+                held = format_number(self.baseline.figure(metric::UNPAID_UNITS)?),
                 stock = u64::from(self.row.trial.load.stock),
-                refunded = format_number(self.row.figure("refunded_buyers")?)
+                refunded = format_number(self.row.figure(metric::REFUNDED_BUYERS)?)
             )
         } else {
             text!(

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use flashlock_document::Value;
 use flashlock_trial::history::History;
+use flashlock_trial::metric;
 use flashlock_trial::metrics::{self, Metric, Part, outage, refusal, slice, steady};
 use flashlock_trial::plan::{Trial, Workload};
 use flashlock_trial::stats;
 
 /// The name of the metric for orders per second under closed-loop load.
-pub const THROUGHPUT: &str = "selling_rate_per_s";
+pub const THROUGHPUT: &str = metric::SELLING_RATE_PER_S;
 /// The name of the metric for purchases per second that async booking accepts.
-pub(crate) const ACCEPTANCE: &str = "accepted_per_s";
+pub(crate) const ACCEPTANCE: &str = metric::ACCEPTED_PER_S;
 
 /// The quantiles that are taken over the buyers of all blocks together.
 const POOLED: [&str; 3] = [steady::P50, steady::P99, slice::LONGEST_WAIT];

@@ -19,6 +19,7 @@ use flashlock_trial::fault::{PAUSE_UNDER_LOAD, is_standalone};
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{self, Event, EventKind};
 use flashlock_trial::lifecycle::FAILURE_PREFIX;
+use flashlock_trial::metric;
 use flashlock_trial::plan::{CONTROL, Trial};
 use flashlock_trial::stored::StoredJournal;
 use flashlock_trial::{metrics, stats};
@@ -235,7 +236,7 @@ impl Row {
     /// Returns the sold-out responses per second, from slices or else from the sell-out trials.
     pub fn refusals(&self) -> Option<Value> {
         self.metric(metrics::refusal::RATE)
-            .or(self.metric("answers_per_s_after"))
+            .or(self.metric(metric::ANSWERS_PER_S_AFTER))
     }
 
     /// Returns the rate at which buyers get a unit: acceptances with async booking, or else orders.
@@ -245,7 +246,7 @@ impl Row {
 
     /// Returns the higher p99 of winners and losers, if this row is a reader's own sale.
     pub(crate) fn worst_p99_ms(&self) -> Option<f64> {
-        let both = ["winner_p99_ms", "loser_p99_ms"].map(|name| self.figure(name));
+        let both = [metric::WINNER_P99_MS, metric::LOSER_P99_MS].map(|name| self.figure(name));
         both.into_iter().flatten().reduce(f64::max)
     }
 

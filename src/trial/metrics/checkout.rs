@@ -2,17 +2,19 @@
 
 use crate::history::{History, Order};
 use crate::metric::Part::{self, Mean};
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 
 pub const CHECKOUT: &[Metric] = &[
     row("paid_units", "Units paid for", |history| {
         units(history, |order| order.is_paid())
     }),
-    row("unpaid_units", "Units held by non-payers", |history| {
-        units(history, |order| !order.is_paid())
-    }),
     row(
-        "refunded_buyers",
+        metric::UNPAID_UNITS,
+        "Units held by non-payers",
+        |history| units(history, |order| !order.is_paid()),
+    ),
+    row(
+        metric::REFUNDED_BUYERS,
         "Buyers who paid and got nothing",
         refunded_buyers,
     ),

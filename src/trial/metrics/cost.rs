@@ -12,17 +12,17 @@ use super::slice;
 use crate::history::History;
 use crate::journal::{Answer, Phase};
 use crate::metric::Part::{self, Mean};
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 
 pub(super) const DATABASES: &[&str] = &[POSTGRES.name, MARIADB.name, MYSQL.name];
 
 /// Resource consumption per order or per rejected request.
 pub const COST: &[Metric] = &[
-    row("cpu_us", "Total CPU (µs)", total_cpu),
+    row(metric::CPU_US, "Total CPU (µs)", total_cpu),
     row("service_cpu_us", "Service CPU (µs)", |history| {
         per_order(history, &[FLASHLOCK.name], "cpu_us")
     }),
-    row("database_cpu_us", "Database CPU (µs)", |history| {
+    row(metric::DATABASE_CPU_US, "Database CPU (µs)", |history| {
         per_order(history, DATABASES, "cpu_us")
     }),
     row("lock_server_cpu_us", "Lock server CPU (µs)", |history| {

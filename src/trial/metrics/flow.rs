@@ -2,11 +2,11 @@
 
 use crate::history::History;
 use crate::metric::Part::{Mean, Quantile};
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 use crate::plan::Workload;
 
 pub const FLOW: &[Metric] = &[
-    row("paid_per_s", "Paid orders/s", |history| {
+    row(metric::PAID_PER_S, "Paid orders/s", |history| {
         Mean(paid_per_s(history))
     }),
     row("delivery_p50_ms", "Event delivery p50 (ms)", |history| {

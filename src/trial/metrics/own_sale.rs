@@ -7,30 +7,30 @@ use crate::history::History;
 use crate::journal::Answer::{Accepted, Booked, Replayed, SoldOut};
 use crate::journal::Phase;
 use crate::metric::Part::{self, Mean};
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 use crate::spike::{PATIENCE, time_limit};
 use crate::{statements, stats};
 
 pub const OWN_SALE: &[Metric] = &[
-    row("units_sold", "Units sold", |history| {
+    row(metric::UNITS_SOLD, "Units sold", |history| {
         of(history, |buyers| Some(buyers.sold_at_s.len() as f64))
     }),
-    row("winner_p50_ms", "Winners p50 (ms)", |history| {
+    row(metric::WINNER_P50_MS, "Winners p50 (ms)", |history| {
         of(history, |buyers| quantile(buyers.winners_ms, 0.50))
     }),
-    row("winner_p99_ms", "Winners p99 (ms)", |history| {
+    row(metric::WINNER_P99_MS, "Winners p99 (ms)", |history| {
         of(history, |buyers| quantile(buyers.winners_ms, 0.99))
     }),
-    row("loser_p50_ms", "Losers p50 (ms)", |history| {
+    row(metric::LOSER_P50_MS, "Losers p50 (ms)", |history| {
         of(history, |buyers| quantile(buyers.losers_ms, 0.50))
     }),
-    row("loser_p99_ms", "Losers p99 (ms)", |history| {
+    row(metric::LOSER_P99_MS, "Losers p99 (ms)", |history| {
         of(history, |buyers| quantile(buyers.losers_ms, 0.99))
     }),
-    row("undecided_buyers", "Buyers who gave up", |history| {
+    row(metric::UNDECIDED_BUYERS, "Buyers who gave up", |history| {
         of(history, |buyers| Some(buyers.undecided as f64))
     }),
-    row("retried_share", "Share of 503s", |history| {
+    row(metric::RETRIED_SHARE, "Share of 503s", |history| {
         of(history, |_| retried_share(history))
     }),
     row(

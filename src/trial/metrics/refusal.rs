@@ -4,7 +4,7 @@ use super::cost::{DATABASES, all_processes};
 use crate::history::History;
 use crate::journal::{Answer, Phase};
 use crate::metric::Part::Mean;
-use crate::metric::{Metric, row};
+use crate::metric::{self, Metric, row};
 use crate::statements;
 
 pub const RATE: &str = "refusals_per_s";
@@ -19,19 +19,23 @@ pub const METRICS: &[Metric] = &[
         Mean(cores(history))
     }),
     row(
-        "statements_per_winner",
+        metric::STATEMENTS_PER_WINNER,
         "Statements per winner",
         |history| {
             let count = history.counter(statements::OBSERVER, WINNER_STATEMENTS);
             Mean(count.map(|count| count as f64 / f64::from(history.trial.load.stock)))
         },
     ),
-    row("statements_per_loser", "Statements per loser", |history| {
-        let count = history.counter(statements::OBSERVER, LOSER_STATEMENTS);
-        Mean(count.and_then(|count| Some(count as f64 / losers(history)?)))
-    }),
     row(
-        "loser_database_cpu_us",
+        metric::STATEMENTS_PER_LOSER,
+        "Statements per loser",
+        |history| {
+            let count = history.counter(statements::OBSERVER, LOSER_STATEMENTS);
+            Mean(count.and_then(|count| Some(count as f64 / losers(history)?)))
+        },
+    ),
+    row(
+        metric::LOSER_DATABASE_CPU_US,
         "Database CPU per loser (µs)",
         |history| {
             let cpu_us = history.work(Phase::Refusing, DATABASES, "cpu_us");

@@ -5,6 +5,7 @@
 //! harder sale has held or an easier one has not. An ordinary design must also hold with the margin for the
 //! reader's code, because the run measures it in Rust.
 
+use flashlock_trial::metric;
 use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::{Margin, Queue, Waits};
 use flashlock_trial::spike::{PATIENCE, SALE_LIMIT};
@@ -236,8 +237,8 @@ impl<'a> Candidate<'a> {
     fn judge(&self, sale: &'a Row) -> Assessment<'a> {
         let seconds = |name| sale.figure(name).unwrap_or_default() / 1e3;
         let waits = Waits {
-            winners_s: seconds("winner_p99_ms"),
-            losers_s: seconds("loser_p99_ms"),
+            winners_s: seconds(metric::WINNER_P99_MS),
+            losers_s: seconds(metric::LOSER_P99_MS),
         };
         let is_served = sell_out_s(sale).is_some() && gave_up(sale) == 0.0;
         let fit = match is_served && self.meets_p99(sale) {
@@ -248,8 +249,8 @@ impl<'a> Candidate<'a> {
         };
 
         // Once buyers give up, the p99 is only their patience, so the time to sell out counts too.
-        let sold_share =
-            sale.figure("units_sold").unwrap_or_default() / f64::from(sale.trial.load.stock.max(1));
+        let sold_share = sale.figure(metric::UNITS_SOLD).unwrap_or_default()
+            / f64::from(sale.trial.load.stock.max(1));
         let selling_s = sell_out_s(sale).unwrap_or(SALE_LIMIT.as_secs_f64() / sold_share);
         let distance_s = waits.longest_s() + if is_served { 0.0 } else { selling_s };
         Assessment {
@@ -310,9 +311,9 @@ impl<'a> Candidate<'a> {
 }
 
 pub(super) fn sell_out_s(sale: &Row) -> Option<f64> {
-    sale.figure("time_to_sell_out_s")
+    sale.figure(metric::TIME_TO_SELL_OUT_S)
 }
 
 pub(super) fn gave_up(sale: &Row) -> f64 {
-    sale.figure("undecided_buyers").unwrap_or_default()
+    sale.figure(metric::UNDECIDED_BUYERS).unwrap_or_default()
 }

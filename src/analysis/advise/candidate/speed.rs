@@ -3,6 +3,7 @@
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
+use flashlock_trial::metric;
 use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::spike::time_limit;
 
@@ -95,7 +96,7 @@ impl Candidate<'_> {
             Some(seconds) => text!("own-sale-sold-out", seconds = format_number(seconds)),
             None => text!(
                 "objection-stopped",
-                units = format_number(sale.figure("units_sold").unwrap_or_default()),
+                units = format_number(sale.figure(metric::UNITS_SOLD).unwrap_or_default()),
                 seconds = time_limit(&sale.trial).as_secs()
             ),
         }];

@@ -2,6 +2,7 @@
 
 use flashlock_document::Outcome;
 use flashlock_trial::check::{CHECKS, Verdict};
+use flashlock_trial::metric;
 use flashlock_trial::metrics::{outage, steady};
 use flashlock_trial::plan::{Listing, Purpose, Transactions, Workload};
 use serde_json::{Value as Json, json};
@@ -202,8 +203,8 @@ fn result(run: &Run, row: &Row) -> Json {
         "booking": row.trial.booking(),
         "batch_max": row.trial.batch_max(),
         "selling_rate_per_s": row.throughput(),
-        "time_to_sell_out_s": row.figure("time_to_sell_out_s"),
-        "answers_per_s_after": row.figure("answers_per_s_after"),
+        "time_to_sell_out_s": row.figure(metric::TIME_TO_SELL_OUT_S),
+        "answers_per_s_after": row.figure(metric::ANSWERS_PER_S_AFTER),
         "capacity_per_s": run.capacity(row).map(|capacity| capacity.value),
         "is_capacity_refuted": run.is_capacity_refuted(row),
         "is_processor_bound": run.is_processor_bound(row),
@@ -269,14 +270,14 @@ fn scenario(row: &Row) -> Option<Json> {
         "is_expected": row.expectation().is_met(),
         "why": scenario.why,
         "oversold": row.oversold_units(),
-        "refused_by_fence": row.figure("refused_by_fence"),
-        "selling_rate_during": row.figure("selling_rate_during"),
-        "recovery_ms": row.figure("recovery_ms"),
+        "refused_by_fence": row.figure(metric::REFUSED_BY_FENCE),
+        "selling_rate_during": row.figure(metric::SELLING_RATE_DURING),
+        "recovery_ms": row.figure(metric::RECOVERY_MS),
         (outage::LONGEST_GAP): row.figure(outage::LONGEST_GAP),
         (outage::FAILED_BUYERS): row.figure(outage::FAILED_BUYERS),
-        "unknown": row.figure("unanswered"),
-        "unsold": row.figure("unsold"),
-        "overlap_belief_ms": row.figure("overlap_belief_ms"),
+        "unknown": row.figure(metric::UNANSWERED),
+        "unsold": row.figure(metric::UNSOLD),
+        "overlap_belief_ms": row.figure(metric::OVERLAP_BELIEF_MS),
         "landed": row.is_fault_confirmed(),
         "retries": row.retries,
     }))

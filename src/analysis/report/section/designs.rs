@@ -3,6 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table};
 use flashlock_trial::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
+use flashlock_trial::metric;
 use flashlock_trial::metrics::CHECKOUT;
 
 use super::decision::rate_cell;
@@ -23,7 +24,7 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
 }
 
 fn performance(run: &Run, designs: &[Alternative]) -> Section {
-    let metrics = ["selling_rate_per_s", "booked_p50_ms"].map(by_id::metric);
+    let metrics = [metric::SELLING_RATE_PER_S, metric::BOOKED_P50_MS].map(by_id::metric);
     let mut headings = vec![text!("designs-baseline")];
     for metric in metrics {
         headings.push(text!("designs-without", metric = metric.clone()));
@@ -50,8 +51,8 @@ fn performance(run: &Run, designs: &[Alternative]) -> Section {
                 Cell::Text(baseline.label()),
                 rate_cell(Some(baseline)),
                 rate_cell(Some(row)),
-                Cell::value(baseline.metric("booked_p50_ms")),
-                Cell::value(row.metric("booked_p50_ms")),
+                Cell::value(baseline.metric(metric::BOOKED_P50_MS)),
+                Cell::value(row.metric(metric::BOOKED_P50_MS)),
                 ratio,
                 verdict,
                 Cell::Text(purpose.clone()),

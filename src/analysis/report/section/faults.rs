@@ -3,6 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Plot, Section, Status, Table, Visibility};
 use flashlock_service::domain::activity::Guard;
+use flashlock_trial::metric;
 use flashlock_trial::metrics::outage::{FAILED_BUYERS, LONGEST_GAP};
 
 use super::{distinct, shell_word};
@@ -138,7 +139,7 @@ pub(in crate::report) fn verdict_cell(index: usize, row: &Row) -> Cell {
         Expectation::WrongResult => Some(text!("faults-wrong-result")),
     };
     let lost = row
-        .figure("lost_acceptances")
+        .figure(metric::LOST_ACCEPTANCES)
         .filter(|count| *count > 0.0)
         .map(|count| text!("faults-lost-acceptances", count = count as usize));
     Cell::Status {
@@ -174,9 +175,9 @@ fn details(run: &Run) -> Section {
             verdict_cell(index, row),
             Cell::Text(verdict_label(row.expected_verdict())),
             Cell::Text(row.fault_explanation()),
-            Cell::value(row.metric("refused_by_fence")),
-            Cell::value(row.metric("selling_rate_during")),
-            Cell::value(row.metric("recovery_ms")),
+            Cell::value(row.metric(metric::REFUSED_BY_FENCE)),
+            Cell::value(row.metric(metric::SELLING_RATE_DURING)),
+            Cell::value(row.metric(metric::RECOVERY_MS)),
             Cell::value(row.metric(LONGEST_GAP)),
             Cell::value(row.metric(FAILED_BUYERS)),
         ]

@@ -2,17 +2,18 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table, format_number};
+use flashlock_trial::metric;
 
 use super::decision::shortlist;
 use crate::by_id;
 use crate::run::{Row, Run, TYPICAL_LOAD_PERCENT};
 
 const LATENCY_METRICS: [&str; 5] = [
-    "offered_per_s",
-    "booked_p50_ms",
-    "booked_p99_ms",
-    "accepted_p50_ms",
-    "accepted_p99_ms",
+    metric::OFFERED_PER_S,
+    metric::BOOKED_P50_MS,
+    metric::BOOKED_P99_MS,
+    metric::ACCEPTED_P50_MS,
+    metric::ACCEPTED_P99_MS,
 ];
 
 /// Returns `None` unless the run raised the clients of any configuration.
@@ -88,7 +89,7 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
             let mut cells = vec![Cell::Text(row.label()), capacity];
             cells.extend(LATENCY_METRICS.map(|name| Cell::value(load.metric(name))));
             let delay = load
-                .figure("late_p99_ms")
+                .figure(metric::LATE_P99_MS)
                 .filter(|_| load.is_client_bound());
             cells.push(Cell::number(delay));
             rows.push(cells);
@@ -111,7 +112,7 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
     headings.extend(
         LATENCY_METRICS
             .into_iter()
-            .chain(["late_p99_ms"])
+            .chain([metric::LATE_P99_MS])
             .map(by_id::metric),
     );
     (!rows.is_empty()).then(|| {

@@ -3,6 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Table, format_number};
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::metric;
 use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::{
     ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE, USABLE_SHARE_IN_JAVA,
@@ -149,7 +150,7 @@ fn cell(cell: &MapCell) -> Cell {
 
 /// Shows the p99 of a sale, unless buyers gave up.
 pub(super) fn wait(sale: &Row) -> Text {
-    if sale.figure("undecided_buyers") > Some(0.0) {
+    if sale.figure(metric::UNDECIDED_BUYERS) > Some(0.0) {
         return text!("map-gave-up");
     }
     format!(

@@ -3,6 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table};
 use flashlock_service::domain::activity::Guard;
+use flashlock_trial::metric;
 
 use super::command::command;
 use super::notes;
@@ -45,7 +46,9 @@ pub(super) fn method(run: &Run) -> Section {
     let client_bound = results_where(run, Row::is_client_bound);
     let disturbed = results_where(run, |row| row.is_disturbed);
 
-    let cores = run.choices().filter_map(|row| row.figure("buyers_cores"));
+    let cores = run
+        .choices()
+        .filter_map(|row| row.figure(metric::BUYERS_CORES));
     let cores = Cell::number(cores.reduce(f64::max));
 
     let mut rows = vec![

@@ -6,6 +6,7 @@ use flashlock_document::{
     format_number,
 };
 use flashlock_service::domain::activity::Booking;
+use flashlock_trial::metric;
 use flashlock_trial::metrics::{LATENCY, OWN_SALE};
 use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::Demand;
@@ -67,7 +68,11 @@ pub(super) fn details(run: &Run) -> Option<Section> {
 }
 
 pub(super) fn sale_table(rows: &[&Row]) -> Table {
-    let shown = ["offered_per_s", "accepted_p99_ms", "late_p99_ms"];
+    let shown = [
+        metric::OFFERED_PER_S,
+        metric::ACCEPTED_P99_MS,
+        metric::LATE_P99_MS,
+    ];
     let mut metrics = OWN_SALE.to_vec();
     metrics.extend(LATENCY.iter().filter(|metric| shown.contains(&metric.name)));
     metrics_table(&metrics, rows)
@@ -110,9 +115,9 @@ pub(in crate::report) fn fit_cell(candidate: &Candidate) -> Cell {
 /// Shows the time to sell out, or else the units that were sold.
 fn sell_out_cell(row: &Row) -> Cell {
     let units = row
-        .figure("units_sold")
+        .figure(metric::UNITS_SOLD)
         .map_or(MISSING.to_string(), format_number);
-    match row.figure("time_to_sell_out_s") {
+    match row.figure(metric::TIME_TO_SELL_OUT_S) {
         Some(seconds) => Cell::text(format!("{} s", format_number(seconds))),
         None => Cell::Text(text!("own-sale-unsold", units = units)),
     }
@@ -225,7 +230,7 @@ fn overload(ranking: &Ranking) -> Option<Text> {
         .collect();
     let delay_ms = unjudged
         .iter()
-        .filter_map(|it| it.row.figure("late_p99_ms"))
+        .filter_map(|it| it.row.figure(metric::LATE_P99_MS))
         .reduce(f64::max)?;
     let rows = Text::list(unjudged.iter().map(|it| it.row.short_label()));
     Some(text!(
@@ -248,12 +253,12 @@ fn table(candidates: &[Candidate]) -> Table {
         let row = candidate.row;
         let number = |name| row.figure(name).map_or(MISSING.to_string(), format_number);
         let latencies = |p50, p99| Cell::text(format!("{} / {}", number(p50), number(p99)));
-        let retried = row.figure("retried_share").unwrap_or_default();
+        let retried = row.figure(metric::RETRIED_SHARE).unwrap_or_default();
         vec![
             Cell::Text(row.design_label()),
             sell_out_cell(row),
-            latencies("winner_p50_ms", "winner_p99_ms"),
-            latencies("loser_p50_ms", "loser_p99_ms"),
+            latencies(metric::WINNER_P50_MS, metric::WINNER_P99_MS),
+            latencies(metric::LOSER_P50_MS, metric::LOSER_P99_MS),
             Cell::text(format!("{:.0}%", retried * 100.0)),
             servers_cell(row),
             fit_cell(candidate),

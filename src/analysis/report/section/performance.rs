@@ -2,6 +2,7 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table};
+use flashlock_trial::metric;
 use flashlock_trial::metrics::{ANSWERS, COST, FLOW, Metric, SPEED, refusal};
 use flashlock_trial::plan::Workload;
 
@@ -60,14 +61,14 @@ pub(super) fn cost(run: &Run) -> Option<Section> {
 /// Reports both rates under the summary's condition, and what each buyer costs the database.
 pub(super) fn database_cost(run: &Run) -> Option<Section> {
     let costs = [
-        "statements_per_winner",
-        "statements_per_loser",
-        "database_cpu_us",
-        "loser_database_cpu_us",
+        metric::STATEMENTS_PER_WINNER,
+        metric::STATEMENTS_PER_LOSER,
+        metric::DATABASE_CPU_US,
+        metric::LOSER_DATABASE_CPU_US,
     ];
     let mut headings = vec![text!("decision-throughput"), by_id::metric(refusal::RATE)];
     headings.extend(costs.map(|name| match name {
-        "database_cpu_us" => text!("buyers-winner-cpu"),
+        metric::DATABASE_CPU_US => text!("buyers-winner-cpu"),
         _ => by_id::metric(name),
     }));
 

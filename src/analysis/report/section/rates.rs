@@ -2,6 +2,7 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Bar, Cell, Panel, Plot, Status};
+use flashlock_trial::metric;
 
 use super::decision::safety_problem;
 use crate::run::{Condition, Row, Run};
@@ -23,9 +24,10 @@ pub(super) fn is_open_loop(run: &Run) -> bool {
 /// Shows the throughput, or the median latency of an open loop. A star marks a limit of the processor.
 pub(super) fn speed_cell(run: &Run, row: Option<&Row>) -> Cell {
     match row {
-        Some(row) if is_open_loop(run) => {
-            starred(row.figure("booked_p50_ms"), run.is_processor_bound(row))
-        }
+        Some(row) if is_open_loop(run) => starred(
+            row.figure(metric::BOOKED_P50_MS),
+            run.is_processor_bound(row),
+        ),
         Some(row) if row.trial.subject.is_library() => starred(
             row.throughput().map(|it| it.value),
             run.is_processor_bound(row),

@@ -4,6 +4,7 @@ use flashlock_document::text::text;
 use flashlock_document::{Cell, Outcome, Section, Status, Table};
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::check::{CHECKS, Check, Finding, MUTUAL_EXCLUSION, Verdict};
+use flashlock_trial::metric;
 
 use crate::by_id;
 use crate::run::{Expectation, NO_OVERSELLING, Row, Run};
@@ -86,7 +87,7 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
     }
 
     let rejections = row
-        .metric("refused_by_fence")
+        .metric(metric::REFUSED_BY_FENCE)
         .filter(|_| row.has_guard(Guard::Fence));
     cells.push(Cell::value(rejections));
     cells

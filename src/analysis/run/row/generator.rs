@@ -1,5 +1,6 @@
 //! Decides whether the load generator limited a row's results.
 
+use flashlock_trial::metric;
 use flashlock_trial::metrics::{TYPICAL_LOAD_PERCENT, steady};
 use flashlock_trial::plan::Workload;
 
@@ -29,7 +30,7 @@ impl Row {
             other => other.is_slice() || other.is_load_test(),
         };
 
-        self.exceeds("buyers_cores", CLIENT_CORES_MAX)
+        self.exceeds(metric::BUYERS_CORES, CLIENT_CORES_MAX)
             || (workload.is_sale() && self.has_slipped())
             || (!is_near_saturation && self.has_delayed_latencies())
     }
@@ -37,22 +38,24 @@ impl Row {
     fn has_slipped(&self) -> bool {
         let arrivals_ms = self.trial.load.lasts_ms.unwrap_or_default() as f64;
         let slip_max_ms = SCHEDULE_SLIP_MS.max(arrivals_ms * SCHEDULE_SLIP_SHARE_MAX);
-        self.exceeds("late_p99_ms", slip_max_ms)
+        self.exceeds(metric::LATE_P99_MS, slip_max_ms)
     }
 
     fn has_delayed_latencies(&self) -> bool {
-        let p99_ms = self.worst_p99_ms().or(self.figure("booked_p99_ms"));
-        let p50_ms = self.figure("booked_p50_ms").or(self.figure(steady::P50));
+        let p99_ms = self.worst_p99_ms().or(self.figure(metric::BOOKED_P99_MS));
+        let p50_ms = self
+            .figure(metric::BOOKED_P50_MS)
+            .or(self.figure(steady::P50));
         let latency_ms = p99_ms.or(p50_ms);
         let delay_max_ms =
             SEND_DELAY_MAX_MS.max(latency_ms.unwrap_or_default() * SEND_DELAY_SHARE_MAX);
 
         let is_small = self.trial.buyers().is_some_and(|it| it < TAIL_BUYERS_MIN);
         if p99_ms.is_some() && !is_small {
-            self.exceeds("late_p99_ms", delay_max_ms)
+            self.exceeds(metric::LATE_P99_MS, delay_max_ms)
         } else {
-            self.exceeds("late_p50_ms", delay_max_ms)
-                || self.exceeds("late_p99_ms", delay_max_ms.max(SCHEDULE_SLIP_MS))
+            self.exceeds(metric::LATE_P50_MS, delay_max_ms)
+                || self.exceeds(metric::LATE_P99_MS, delay_max_ms.max(SCHEDULE_SLIP_MS))
         }
     }
 

@@ -1,6 +1,7 @@
 //! The result of a row that is a fault scenario, and how it compares with its prediction.
 
 use flashlock_trial::check::Verdict;
+use flashlock_trial::metric;
 use flashlock_trial::metrics::outage::LONGEST_GAP;
 
 use super::Row;
@@ -74,7 +75,7 @@ impl Row {
 
         let has_recovered = self
             .figure(LONGEST_GAP)
-            .or(self.figure("recovery_ms"))
+            .or(self.figure(metric::RECOVERY_MS))
             .is_some_and(|ms| ms <= scenario.recovery_ms_max as f64);
         if !has_recovered {
             return Expectation::SlowRecovery;
