@@ -80,6 +80,11 @@ impl Driver {
         }
     }
 
+    /// Returns the number of buyers who have arrived so far.
+    pub fn arrived(&self) -> usize {
+        self.next_buyer.load(Ordering::Relaxed)
+    }
+
     /// Calls `visit` for each buyer who arrives while `should_continue` returns true, and then waits for
     /// all visits. A visit that breaks is the last of its client.
     pub async fn run<F>(&self, should_continue: impl Fn() -> bool, visit: impl Fn(Buyer) -> F)
