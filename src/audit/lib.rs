@@ -60,6 +60,7 @@ use flashlock_document::catalogue;
 use flashlock_document::text::Catalogue;
 use flashlock_lab::machine;
 use flashlock_platform::print_notice;
+use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use self::file::ShopFile;
@@ -87,25 +88,30 @@ pub enum End {
 }
 
 /// Runs `plan` and stores the history in `out`, which must be empty or absent.
-pub async fn run(plan: &AuditPlan, out: &Path) -> Result<End, Box<dyn Error>> {
-    if plan.init {
-        write_example(&plan.file)?;
-        return Ok(End::Printed(Outcome::Held));
-    }
-    let secrets = Rc::new(Secrets::default());
-    let logs = Rc::new(Logs::new(Rc::clone(&secrets)));
-    let ended = audit(plan, out, Rc::clone(&secrets), Rc::clone(&logs)).await;
-    if let Ok(End::Recorded) = ended {
-        logs.save(out)?;
-    }
-    ended.map_err(|error| {
-        let mut message = secrets.mask(&error.to_string());
-        match save_failure(out, &message, &logs) {
-            Ok(true) => message += &format!("\nThe logs are in {}.", out.display()),
-            Ok(false) => {}
-            Err(error) => message += &format!("\nThe logs could not be saved: {error}."),
+pub fn run<'a>(
+    plan: &'a AuditPlan,
+    out: &'a Path,
+) -> LocalBoxFuture<'a, Result<End, Box<dyn Error>>> {
+    Box::pin(async move {
+        if plan.init {
+            write_example(&plan.file)?;
+            return Ok(End::Printed(Outcome::Held));
         }
-        message.into()
+        let secrets = Rc::new(Secrets::default());
+        let logs = Rc::new(Logs::new(Rc::clone(&secrets)));
+        let ended = audit(plan, out, Rc::clone(&secrets), Rc::clone(&logs)).await;
+        if let Ok(End::Recorded) = ended {
+            logs.save(out)?;
+        }
+        ended.map_err(|error| {
+            let mut message = secrets.mask(&error.to_string());
+            match save_failure(out, &message, &logs) {
+                Ok(true) => message += &format!("\nThe logs are in {}.", out.display()),
+                Ok(false) => {}
+                Err(error) => message += &format!("\nThe logs could not be saved: {error}."),
+            }
+            message.into()
+        })
     })
 }
 

@@ -46,7 +46,7 @@ use flashlock_trial::run_directory::{
     Environment, REQUIREMENTS_FILE, begin, planned_scenarios, record_in, record_interference,
     write_plan,
 };
-use futures::future::{try_join, try_join_all};
+use futures::future::{LocalBoxFuture, try_join, try_join_all};
 use tokio_util::sync::CancellationToken;
 
 pub use self::arguments::{Arguments, InvalidArguments, without_defaults};
@@ -63,43 +63,45 @@ static MESSAGES: Catalogue = catalogue!(["compare.ftl"], Some(&flashlock_analysi
 ///
 /// A plan that names no strategies skips the servers that are missing, too old or fail to start. Once
 /// `interrupt` is cancelled, this keeps the trials that have finished and fails.
-pub async fn compare(
+pub fn compare<'a>(
     plan: Plan,
-    out: &Path,
-    interrupt: &CancellationToken,
-) -> Result<(), LabError> {
-    if plan.is_in_lab() {
-        warn_if_busy().await;
-    }
-    let mut comparison = unless_interrupted(interrupt, start(plan, out, interrupt)).await?;
-
-    // Servers that the lab did not start would count as other processes.
-    let usage = Usage::start().filter(|_| comparison.plan.servers == Servers::Lab);
-    let measured = comparison.measure().await;
-    if let Some(remote) = comparison.deployment.testbed.services.remote() {
-        match (measured, remote.close_all().await) {
-            (Err(error), Err(left_open)) if !error.is_interrupt() => {
-                return Err(LabError::other(format!("{error}; {left_open}")));
-            }
-            (measured, closed) => closed.and(measured.map(drop))?,
+    out: &'a Path,
+    interrupt: &'a CancellationToken,
+) -> LocalBoxFuture<'a, Result<(), LabError>> {
+    Box::pin(async move {
+        if plan.is_in_lab() {
+            warn_if_busy().await;
         }
-        return Ok(write_plan(out, &PlanFile::of(&comparison.plan))?);
-    }
-    // A full disk explains any other failure.
-    let lab = comparison.deployment.local.as_ref().map(|local| &local.lab);
-    let ensure_space = || lab.map_or(Ok(()), |lab| flashlock_lab::ensure_space(&lab.dir));
-    ensure_space()?;
-    let applications = measured?;
-    if let Some(interference) = usage.and_then(Usage::finish) {
-        record_interference(out, &interference)?;
-    }
-    let finished = unless_interrupted(interrupt, async {
-        applications.crash().await?;
-        run_last_stage(&comparison).await
-    });
-    let finished = finished.await;
-    ensure_space()?;
-    finished
+        let mut comparison = unless_interrupted(interrupt, start(plan, out, interrupt)).await?;
+
+        // Servers that the lab did not start would count as other processes.
+        let usage = Usage::start().filter(|_| comparison.plan.servers == Servers::Lab);
+        let measured = comparison.measure().await;
+        if let Some(remote) = comparison.deployment.testbed.services.remote() {
+            match (measured, remote.close_all().await) {
+                (Err(error), Err(left_open)) if !error.is_interrupt() => {
+                    return Err(LabError::other(format!("{error}; {left_open}")));
+                }
+                (measured, closed) => closed.and(measured.map(drop))?,
+            }
+            return Ok(write_plan(out, &PlanFile::of(&comparison.plan))?);
+        }
+        // A full disk explains any other failure.
+        let lab = comparison.deployment.local.as_ref().map(|local| &local.lab);
+        let ensure_space = || lab.map_or(Ok(()), |lab| flashlock_lab::ensure_space(&lab.dir));
+        ensure_space()?;
+        let applications = measured?;
+        if let Some(interference) = usage.and_then(Usage::finish) {
+            record_interference(out, &interference)?;
+        }
+        let finished = unless_interrupted(interrupt, async {
+            applications.crash().await?;
+            run_last_stage(&comparison).await
+        });
+        let finished = finished.await;
+        ensure_space()?;
+        finished
+    })
 }
 
 /// Says before the run what its report would say minutes later.

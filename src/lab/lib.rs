@@ -47,7 +47,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 
-use futures::future::try_join_all;
+use futures::future::{LocalBoxFuture, try_join_all};
 use tokio::sync::OnceCell;
 
 pub use self::directory::{ensure_space, named_directory};
@@ -382,22 +382,27 @@ pub fn option(nodes: &[Node]) -> Variable {
 
 /// Implements `flashlock lab`: starts the server kinds named in `only`, then runs `command` with
 /// their URLs in its environment. Without a command, prints the variables and waits for Ctrl-C.
-pub async fn serve(only: &[String], command: &[String]) -> Result<(), LabError> {
-    let lab = Lab::new()?;
-    let kinds = server::offered().filter(|kind| only.iter().any(|name| name == kind.name));
-    let nodes = try_join_all(kinds.map(|kind| lab.start(kind, &[]))).await?;
+pub fn serve<'a>(
+    only: &'a [String],
+    command: &'a [String],
+) -> LocalBoxFuture<'a, Result<(), LabError>> {
+    Box::pin(async move {
+        let lab = Lab::new()?;
+        let kinds = server::offered().filter(|kind| only.iter().any(|name| name == kind.name));
+        let nodes = try_join_all(kinds.map(|kind| lab.start(kind, &[]))).await?;
 
-    let options = nodes.iter().map(|nodes| option(nodes));
-    let Some((program, arguments)) = command.split_first() else {
-        options.for_each(|(name, url)| println!("export {name}={url}"));
-        return Ok(tokio::signal::ctrl_c().await?);
-    };
+        let options = nodes.iter().map(|nodes| option(nodes));
+        let Some((program, arguments)) = command.split_first() else {
+            options.for_each(|(name, url)| println!("export {name}={url}"));
+            return Ok(tokio::signal::ctrl_c().await?);
+        };
 
-    let mut command = tokio::process::Command::new(program);
-    let status = command.args(arguments).envs(options).status().await?;
-    if status.success() {
-        Ok(())
-    } else {
-        Err(io::Error::other(format!("{program}: {status}")).into())
-    }
+        let mut command = tokio::process::Command::new(program);
+        let status = command.args(arguments).envs(options).status().await?;
+        if status.success() {
+            Ok(())
+        } else {
+            Err(io::Error::other(format!("{program}: {status}")).into())
+        }
+    })
 }

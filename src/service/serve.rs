@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use futures::future::LocalBoxFuture;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -32,97 +33,101 @@ pub enum Role {
 }
 
 /// Runs the service until SIGTERM or Ctrl-C.
-pub async fn run(
+pub fn run(
     mut config: Config,
     role: Role,
     instruments: Instruments,
-) -> Result<(), Box<dyn std::error::Error>> {
-    match role {
-        Role::Api(_) => config.check()?,
-        Role::Worker => config.check_worker()?,
-    }
-    if let Some(flaw) = config.flaw {
-        tracing::warn!(%flaw, "running with a deliberate flaw");
-    }
+) -> LocalBoxFuture<'static, Result<(), Box<dyn std::error::Error>>> {
+    Box::pin(async move {
+        match role {
+            Role::Api(_) => config.check()?,
+            Role::Worker => config.check_worker()?,
+        }
+        if let Some(flaw) = config.flaw {
+            tracing::warn!(%flaw, "running with a deliberate flaw");
+        }
 
-    // The monitor warns too, but only starts after the migrations, which may fail on such a database.
-    if let Some(database) = UntestedDatabase::detect(&config.database_url).await {
-        database.log_warning();
-    }
+        // The monitor warns too, but only starts after the migrations, which may fail on such a database.
+        if let Some(database) = UntestedDatabase::detect(&config.database_url).await {
+            database.log_warning();
+        }
 
-    // The monitors and the jobs start before the router, and retention next reports in an hour.
-    http::record_metrics();
+        // The monitors and the jobs start before the router, and retention next reports in an hour.
+        http::record_metrics();
 
-    let connections = ConnectionLimit::of_process();
-    let order_ids = OrderIds::load(&config.database_url).await?;
-    let servers = Servers::new(&config, instruments).await?;
-    let connector = servers.database.clone();
-    let pool_size = config.database_connections_max;
-    let store = Store::open(connector, pool_size).await?;
-    servers.all_redis.check().await?;
-    let retention = config
-        .retention_days
-        .map(|days| Duration::from_hours(u64::from(days) * 24));
-    let app = App::new(store, servers, retention).with_queues(config.queue, config.without_jobs);
-    app.check_start().await?;
-    let app = Arc::new(app);
+        let connections = ConnectionLimit::of_process();
+        let order_ids = OrderIds::load(&config.database_url).await?;
+        let servers = Servers::new(&config, instruments).await?;
+        let connector = servers.database.clone();
+        let pool_size = config.database_connections_max;
+        let store = Store::open(connector, pool_size).await?;
+        servers.all_redis.check().await?;
+        let retention = config
+            .retention_days
+            .map(|days| Duration::from_hours(u64::from(days) * 24));
+        let app =
+            App::new(store, servers, retention).with_queues(config.queue, config.without_jobs);
+        app.check_start().await?;
+        let app = Arc::new(app);
 
-    // This comes last, so that a start that fails on its servers leaves no file behind.
-    if matches!(role, Role::Api(_))
-        && let Some(file) = config.ensure_token()?
-    {
-        tracing::info!("the operator's token is in {}", file.display());
-    }
-    let monitoring = MonitoringAccess::new(&config);
-    if matches!(monitoring, MonitoringAccess::Nobody) {
-        tracing::info!("set --monitoring-token to read /metrics and the details of /readyz");
-    }
+        // This comes last, so that a start that fails on its servers leaves no file behind.
+        if matches!(role, Role::Api(_))
+            && let Some(file) = config.ensure_token()?
+        {
+            tracing::info!("the operator's token is in {}", file.display());
+        }
+        let monitoring = MonitoringAccess::new(&config);
+        if matches!(monitoring, MonitoringAccess::Nobody) {
+            tracing::info!("set --monitoring-token to read /metrics and the details of /readyz");
+        }
 
-    let signals = Signals::listen()?;
-    let stop = CancellationToken::new();
-    let listener = listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
-    tracing::info!(address = %listener.local_addr()?, "listening");
-    if matches!(role, Role::Api(_)) {
-        let base_path = config.proxy.base_path.as_ref().map_or("", |path| &path.0);
-        let address = reachable(listener.local_addr()?);
-        tracing::info!("the console is at http://{address}{base_path}/");
-    }
-    tokio::spawn(app.servers.all_redis.clone().watch());
-    app.servers.monitor.start();
-    let delay = Duration::from_secs(config.proxy.shutdown_delay_s);
-    tokio::spawn(drain_and_stop(
-        signals,
-        Arc::clone(&app),
-        delay,
-        stop.clone(),
-    ));
-    app::start_jobs(&app, &stop, config.without_jobs);
+        let signals = Signals::listen()?;
+        let stop = CancellationToken::new();
+        let listener =
+            listen(config.listen).map_err(|error| format!("{}: {error}", config.listen))?;
+        tracing::info!(address = %listener.local_addr()?, "listening");
+        if matches!(role, Role::Api(_)) {
+            let base_path = config.proxy.base_path.as_ref().map_or("", |path| &path.0);
+            let address = reachable(listener.local_addr()?);
+            tracing::info!("the console is at http://{address}{base_path}/");
+        }
+        tokio::spawn(app.servers.all_redis.clone().watch());
+        app.servers.monitor.start();
+        let delay = Duration::from_secs(config.proxy.shutdown_delay_s);
+        tokio::spawn(drain_and_stop(
+            signals,
+            Arc::clone(&app),
+            delay,
+            stop.clone(),
+        ));
+        app::start_jobs(&app, &stop, config.without_jobs);
 
-    let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
-    let serving = async {
-        let mut handlers = match role {
-            Role::Api(extra) => api(&app, access, monitoring, extra, order_ids),
-            Role::Worker => Handlers {
-                router: http::monitoring_router(Arc::clone(&app), monitoring),
-                shortcut: None,
-                app: Some(Arc::clone(&app)),
-            },
+        let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
+        let serving = async {
+            let mut handlers = match role {
+                Role::Api(extra) => api(&app, access, monitoring, extra, order_ids),
+                Role::Worker => Handlers {
+                    router: http::monitoring_router(Arc::clone(&app), monitoring),
+                    shortcut: None,
+                    app: Some(Arc::clone(&app)),
+                },
+            };
+            if let Some(base_path) = config.proxy.base_path.clone() {
+                handlers = base_path.apply(handlers);
+            }
+            let keep_alive = Duration::from_secs(config.proxy.keep_alive_s);
+            http::serve(listener, handlers, connections, keep_alive, stop.clone()).await;
+            app.tasks.close();
+            app.tasks.wait().await;
         };
-        if let Some(base_path) = config.proxy.base_path.clone() {
-            handlers = base_path.apply(handlers);
+        tokio::select! {
+            () = serving => tracing::info!("shutdown complete"),
+            () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {
+                tracing::warn!(tasks = app.tasks.len(), "shutdown timed out with work in progress");
+            }
         }
-        let keep_alive = Duration::from_secs(config.proxy.keep_alive_s);
-        http::serve(listener, handlers, connections, keep_alive, stop.clone()).await;
-        app.tasks.close();
-        app.tasks.wait().await;
-    };
-    tokio::select! {
-        () = serving => tracing::info!("shutdown complete"),
-        () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {
-            tracing::warn!(tasks = app.tasks.len(), "shutdown timed out with work in progress");
-        }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 fn api(

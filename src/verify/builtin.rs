@@ -15,6 +15,7 @@ use flashlock_lock::redis::{Master, Redis, RedisCluster};
 use flashlock_lock::redlock::RedLock;
 use flashlock_lock::zookeeper::{SESSION_TIMEOUT, ZooKeeper};
 use flashlock_lock::{AcquireError, LockClient, LockGuard, LockOptions};
+use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
 use sqlx::any::AnyPoolOptions;
 use tokio::sync::mpsc;
@@ -32,31 +33,34 @@ struct Session {
 
 /// Serves the protocol until stdin closes. It blocks the calling thread, which must not be a worker
 /// of the runtime.
-pub async fn serve() -> Result<(), Box<dyn Error>> {
-    let mut requests = serde_json::Deserializer::from_reader(std::io::stdin().lock()).into_iter();
-    let Some(Request {
-        id,
-        operation: Operation::Hello(hello),
-    }) = requests.next().transpose()?
-    else {
-        return Err("the first request must be hello; see `flashlock verify --help`".into());
-    };
-    let lease = if hello.defaults {
-        LockOptions::default().ttl
-    } else {
-        Duration::from_millis(hello.lease_ms)
-    };
-    let session = Arc::new(Session {
-        client: connect(&hello).await?,
-        lease,
-        holds: Mutex::default(),
-    });
-    reply(id, json!(describe(&hello, lease)));
+pub fn serve() -> LocalBoxFuture<'static, Result<(), Box<dyn Error>>> {
+    Box::pin(async move {
+        let mut requests =
+            serde_json::Deserializer::from_reader(std::io::stdin().lock()).into_iter();
+        let Some(Request {
+            id,
+            operation: Operation::Hello(hello),
+        }) = requests.next().transpose()?
+        else {
+            return Err("the first request must be hello; see `flashlock verify --help`".into());
+        };
+        let lease = if hello.defaults {
+            LockOptions::default().ttl
+        } else {
+            Duration::from_millis(hello.lease_ms)
+        };
+        let session = Arc::new(Session {
+            client: connect(&hello).await?,
+            lease,
+            holds: Mutex::default(),
+        });
+        reply(id, json!(describe(&hello, lease)));
 
-    for request in requests {
-        session.dispatch(request?);
-    }
-    Ok(())
+        for request in requests {
+            session.dispatch(request?);
+        }
+        Ok(())
+    })
 }
 
 async fn connect(hello: &Hello) -> Result<LockClient, Box<dyn Error>> {

@@ -56,6 +56,7 @@ use flashlock_lab::adapter::Launch;
 use flashlock_lab::server::{DatabaseKind, mysql};
 use flashlock_platform::print_notice;
 use flashlock_trial::run_directory::{Environment, begin, describe};
+use futures::future::LocalBoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use self::clock::Clock;
@@ -69,111 +70,116 @@ static MESSAGES: Catalogue = catalogue!(["verify.ftl"], Some(&flashlock_analysis
 /// Runs `plan` and stores the observations in `out`, which must be empty or absent.
 ///
 /// Fails if a server cannot start, or if the adapter exits or violates the protocol.
-pub async fn run(plan: &VerifyPlan, out: &Path) -> Result<(), Box<dyn Error>> {
-    let start = Instant::now();
-    let launch = plan.launch()?;
-    let replay = plan.replay()?;
-    let lab = Lab::new()?;
-    if servers::database(plan.backend) == DatabaseKind::Mariadb {
-        print_notice(format_args!(
-            "MySQL is not installed, so this run uses MariaDB. {}",
-            mysql::HOW_TO_INSTALL
-        ));
-    }
-    let servers = [servers::start(&lab, plan.backend).await?];
-    let direct = servers::direct(&launch, &servers[0]);
-
-    // A faulty adapter fails here, which leaves `out` usable for the next attempt.
-    let adapter = load::smoke_test(&direct).await?;
-    let capabilities = adapter.library.capabilities;
-    let scenarios = plan.scenarios(capabilities);
-    let groups = plan.groups(capabilities);
-    let exploration = plan.exploration(start, !scenarios.is_empty());
-    if let Some(capability) = replay
-        .as_ref()
-        .and_then(|it| it.missing_capability(capabilities))
-    {
-        return Err(format!("--replay needs an adapter that declares {capability}").into());
-    }
-    if scenarios.is_empty() && groups.is_empty() && exploration.is_none() && replay.is_none() {
-        return Err("--only selects nothing that applies to this library".into());
-    }
-    begin(out, plan)?;
-    describe(out, &servers, Environment::new()).await?;
-
-    let mut record = Record {
-        backend: plan.backend,
-        lease_ms: launch.hello.lease_ms,
-        library: adapter.library.clone(),
-        only: plan.selection(),
-        is_finished: false,
-        seconds: 0.0,
-        not_run: groups.clone(),
-        accepted: plan.accept.clone(),
-        bypasses_clock: false,
-        performance: None,
-        checks: Vec::new(),
-        search: None,
-        scenarios: scenarios.iter().map(Into::into).collect(),
-    };
-    record.write(out)?;
-
-    let stages = async {
-        let log = Log::new(out);
-        if groups.contains(&Group::Load) {
-            load::run(adapter, &direct, &log, &mut record).await?;
-        } else {
-            drop(adapter);
+pub fn run<'a>(
+    plan: &'a VerifyPlan,
+    out: &'a Path,
+) -> LocalBoxFuture<'a, Result<(), Box<dyn Error>>> {
+    Box::pin(async move {
+        let start = Instant::now();
+        let launch = plan.launch()?;
+        let replay = plan.replay()?;
+        let lab = Lab::new()?;
+        if servers::database(plan.backend) == DatabaseKind::Mariadb {
+            print_notice(format_args!(
+                "MySQL is not installed, so this run uses MariaDB. {}",
+                mysql::HOW_TO_INSTALL
+            ));
         }
-        let site = testbed::Site {
-            lab: &lab,
-            launch: &launch,
-            shared: &servers[0],
-            starting: &tokio::sync::Mutex::default(),
+        let servers = [servers::start(&lab, plan.backend).await?];
+        let direct = servers::direct(&launch, &servers[0]);
+
+        // A faulty adapter fails here, which leaves `out` usable for the next attempt.
+        let adapter = load::smoke_test(&direct).await?;
+        let capabilities = adapter.library.capabilities;
+        let scenarios = plan.scenarios(capabilities);
+        let groups = plan.groups(capabilities);
+        let exploration = plan.exploration(start, !scenarios.is_empty());
+        if let Some(capability) = replay
+            .as_ref()
+            .and_then(|it| it.missing_capability(capabilities))
+        {
+            return Err(format!("--replay needs an adapter that declares {capability}").into());
+        }
+        if scenarios.is_empty() && groups.is_empty() && exploration.is_none() && replay.is_none() {
+            return Err("--only selects nothing that applies to this library".into());
+        }
+        begin(out, plan)?;
+        describe(out, &servers, Environment::new()).await?;
+
+        let mut record = Record {
+            backend: plan.backend,
+            lease_ms: launch.hello.lease_ms,
+            library: adapter.library.clone(),
+            only: plan.selection(),
+            is_finished: false,
+            seconds: 0.0,
+            not_run: groups.clone(),
+            accepted: plan.accept.clone(),
+            bypasses_clock: false,
+            performance: None,
+            checks: Vec::new(),
+            search: None,
+            scenarios: scenarios.iter().map(Into::into).collect(),
         };
-        let mut lanes: Vec<_> = (0..LANES).map(|_| Lane::new(site, &log)).collect();
-        if let Some(sequence) = &replay {
-            search::replay(&mut lanes, sequence, &mut record).await?;
-        } else {
-            let failures =
-                schedule::run(&mut lanes, &groups, exploration, &mut record, out).await?;
-            if let Some(first) = failures
-                .into_iter()
-                .next()
-                .filter(|_| plan.search_time().is_some())
-            {
-                search::shrink(&mut lanes, first, &mut record, out).await?;
+        record.write(out)?;
+
+        let stages = async {
+            let log = Log::new(out);
+            if groups.contains(&Group::Load) {
+                load::run(adapter, &direct, &log, &mut record).await?;
+            } else {
+                drop(adapter);
+            }
+            let site = testbed::Site {
+                lab: &lab,
+                launch: &launch,
+                shared: &servers[0],
+                starting: &tokio::sync::Mutex::default(),
+            };
+            let mut lanes: Vec<_> = (0..LANES).map(|_| Lane::new(site, &log)).collect();
+            if let Some(sequence) = &replay {
+                search::replay(&mut lanes, sequence, &mut record).await?;
+            } else {
+                let failures =
+                    schedule::run(&mut lanes, &groups, exploration, &mut record, out).await?;
+                if let Some(first) = failures
+                    .into_iter()
+                    .next()
+                    .filter(|_| plan.search_time().is_some())
+                {
+                    search::shrink(&mut lanes, first, &mut record, out).await?;
+                }
+            }
+            drop(lanes);
+            if scenarios.is_empty() {
+                return Ok(true);
+            }
+            if record.has_defect() && !plan.keep_going {
+                record.scenarios.clear();
+                return Ok(false);
+            }
+
+            if scenarios.iter().any(faults::Scenario::steps_adapter_clock) {
+                record.bypasses_clock = bypasses_clock(&lab, &direct).await?;
+            }
+            faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
+            Ok::<bool, Box<dyn Error>>(true)
+        };
+        let time_limit = plan.time_limit();
+        let result = timeout_at(start + time_limit, stages).await;
+        record.seconds = start.elapsed().as_secs_f64();
+        record.is_finished = matches!(result, Ok(Ok(true)));
+        record.write(out)?;
+        match result {
+            Ok(result) => result.map(drop),
+            Err(_elapsed) => {
+                print_notice(format_args!(
+                    "Stopped at the time limit of {time_limit:?}. --time-limit-s raises it."
+                ));
+                Ok(())
             }
         }
-        drop(lanes);
-        if scenarios.is_empty() {
-            return Ok(true);
-        }
-        if record.has_defect() && !plan.keep_going {
-            record.scenarios.clear();
-            return Ok(false);
-        }
-
-        if scenarios.iter().any(faults::Scenario::steps_adapter_clock) {
-            record.bypasses_clock = bypasses_clock(&lab, &direct).await?;
-        }
-        faults::run(&Lab::preferring_memory()?, &launch, &scenarios, out).await?;
-        Ok::<bool, Box<dyn Error>>(true)
-    };
-    let time_limit = plan.time_limit();
-    let result = timeout_at(start + time_limit, stages).await;
-    record.seconds = start.elapsed().as_secs_f64();
-    record.is_finished = matches!(result, Ok(Ok(true)));
-    record.write(out)?;
-    match result {
-        Ok(result) => result.map(drop),
-        Err(_elapsed) => {
-            print_notice(format_args!(
-                "Stopped at the time limit of {time_limit:?}. --time-limit-s raises it."
-            ));
-            Ok(())
-        }
-    }
+    })
 }
 
 /// Returns whether an adapter uses a lock without reading the clock that it is given.

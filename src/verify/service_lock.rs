@@ -11,6 +11,7 @@ use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::locked::journal::LockJournal;
 use flashlock_service::strategy::locked::record::Step;
 use flashlock_service::strategy::locked::{Held, Lock};
+use futures::future::LocalBoxFuture;
 use tokio::runtime::Handle;
 
 /// The file in the service's working directory that says why its adapter failed.
@@ -29,15 +30,17 @@ pub struct AdapterLock {
 
 impl AdapterLock {
     /// Starts the adapter that `launch` describes in JSON.
-    pub async fn start(
+    pub fn start(
         launch: &str,
         journal: Option<LockJournal>,
-    ) -> Result<Self, Box<dyn std::error::Error>> {
-        let adapter = Adapter::start_patiently(&serde_json::from_str(launch)?).await;
-        let adapter = Arc::new(adapter.inspect_err(record_failure)?);
-        let watched = Arc::clone(&adapter);
-        tokio::spawn(async move { record_failure(&watched.failed().await) });
-        Ok(Self { adapter, journal })
+    ) -> LocalBoxFuture<'_, Result<Self, Box<dyn std::error::Error>>> {
+        Box::pin(async move {
+            let adapter = Adapter::start_patiently(&serde_json::from_str(launch)?).await;
+            let adapter = Arc::new(adapter.inspect_err(record_failure)?);
+            let watched = Arc::clone(&adapter);
+            tokio::spawn(async move { record_failure(&watched.failed().await) });
+            Ok(Self { adapter, journal })
+        })
     }
 
     fn record(&self, name: &str, hold: u64, step: Step) {

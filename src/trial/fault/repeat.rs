@@ -4,6 +4,7 @@ use std::path::Path;
 
 use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::{Lab, LabError};
+use futures::future::LocalBoxFuture;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
@@ -16,32 +17,34 @@ use crate::lifecycle::FAILURE_PREFIX;
 use crate::plan::RunConditions;
 
 /// Replaces their journals in `dir`, using the run's database and conditions.
-pub async fn repeat(dir: &Path) -> Result<(), LabError> {
-    let plan = read_json(dir, "plan.json")?;
-    let environment = read_json(dir, "environment.json")?;
-    let version = environment[DatabaseKind::Mariadb.to_string()]["version"].as_str();
-    let database = version.map_or(DatabaseKind::Postgres, DatabaseKind::of_mysql_family);
-    let mut conditions = RunConditions::deserialize(&plan).map_err(LabError::other)?;
-    let injection = if plan["spare"] == true {
-        Injection::DryRun
-    } else {
-        Injection::Enabled
-    };
+pub fn repeat(dir: &Path) -> LocalBoxFuture<'_, Result<(), LabError>> {
+    Box::pin(async move {
+        let plan = read_json(dir, "plan.json")?;
+        let environment = read_json(dir, "environment.json")?;
+        let version = environment[DatabaseKind::Mariadb.to_string()]["version"].as_str();
+        let database = version.map_or(DatabaseKind::Postgres, DatabaseKind::of_mysql_family);
+        let mut conditions = RunConditions::deserialize(&plan).map_err(LabError::other)?;
+        let injection = if plan["spare"] == true {
+            Injection::DryRun
+        } else {
+            Injection::Enabled
+        };
 
-    let jobs = failed_jobs(dir)?;
-    if jobs.is_empty() {
-        let message = format!("every fault scenario in {} was run", dir.display());
-        return Err(LabError::other(message));
-    }
-    // The plan lacks the delay that a comparison adds by default.
-    conditions.rtt_ms = Some(journal::open(&jobs[0].journal)?.0.conditions.rtt_ms);
+        let jobs = failed_jobs(dir)?;
+        if jobs.is_empty() {
+            let message = format!("every fault scenario in {} was run", dir.display());
+            return Err(LabError::other(message));
+        }
+        // The plan lacks the delay that a comparison adds by default.
+        conditions.rtt_ms = Some(journal::open(&jobs[0].journal)?.0.conditions.rtt_ms);
 
-    let lab = Lab::new()?;
-    run_jobs(
-        &CellRunner::new(&lab, database, conditions, injection),
-        jobs,
-    )
-    .await
+        let lab = Lab::new()?;
+        run_jobs(
+            &CellRunner::new(&lab, database, conditions, injection),
+            jobs,
+        )
+        .await
+    })
 }
 
 fn failed_jobs(dir: &Path) -> Result<Vec<Job>, LabError> {

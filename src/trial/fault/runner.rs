@@ -8,7 +8,7 @@ use flashlock_document::text::text;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, LabError};
-use futures::future::try_join_all;
+use futures::future::{LocalBoxFuture, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::catalogue::outage;
@@ -35,54 +35,58 @@ impl Job {
 /// Runs the plan in a new lab, and writes the results to `out`, which must be empty or absent.
 ///
 /// A plan that names no scenario or strategy skips the lock servers that are not installed.
-pub async fn run(plan: &FaultPlan, out: &Path) -> Result<(), LabError> {
-    if plan.cells().is_empty() {
-        return Err(LabError::other(
-            "no scenario matches the selected names and strategies",
-        ));
-    }
+pub fn run<'a>(plan: &'a FaultPlan, out: &'a Path) -> LocalBoxFuture<'a, Result<(), LabError>> {
+    Box::pin(async move {
+        if plan.cells().is_empty() {
+            return Err(LabError::other(
+                "no scenario matches the selected names and strategies",
+            ));
+        }
 
-    let mut selection = Selection::new()?;
-    let database = selection.database(plan.database);
-    let server = database.server();
-    let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
-    selection.require(&[server])?;
-    for strategy in &plan.strategies {
-        selection.require(servers_of(*strategy))?;
-    }
-    let mut plan = FaultPlan {
-        database,
-        ..plan.clone()
-    };
-    if plan.only.is_empty() && plan.strategies.is_empty() {
-        plan.strategies = selection.strategies();
-    }
-    let mut cells = plan.cells();
-    if selection.has_skipped(&REDIS) {
-        cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
-    }
+        let mut selection = Selection::new()?;
+        let database = selection.database(plan.database);
+        let server = database.server();
+        let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
+        selection.require(&[server])?;
+        for strategy in &plan.strategies {
+            selection.require(servers_of(*strategy))?;
+        }
+        let mut plan = FaultPlan {
+            database,
+            ..plan.clone()
+        };
+        if plan.only.is_empty() && plan.strategies.is_empty() {
+            plan.strategies = selection.strategies();
+        }
+        let mut cells = plan.cells();
+        if selection.has_skipped(&REDIS) {
+            cells.retain(|cell| !cell.variant().is_some_and(Variant::needs_redis));
+        }
 
-    begin(out, &plan)?;
-    let lab = Lab::new()?;
-    let mut environment = selection.environment();
-    environment.extend([planned_scenarios(cells.len())]);
-    describe(out, &[lab.start(server, &[]).await?], environment).await?;
-    let runner = CellRunner::new(&lab, database, RunConditions::default(), injection(&plan));
-    run_jobs(&runner, jobs(&cells, out)).await
+        begin(out, &plan)?;
+        let lab = Lab::new()?;
+        let mut environment = selection.environment();
+        environment.extend([planned_scenarios(cells.len())]);
+        describe(out, &[lab.start(server, &[]).await?], environment).await?;
+        let runner = CellRunner::new(&lab, database, RunConditions::default(), injection(&plan));
+        run_jobs(&runner, jobs(&cells, out)).await
+    })
 }
 
 /// Runs `cells` in `lab`, and writes one journal per attempt to `out`.
 ///
 /// Every testbed has its own servers, so concurrent faults do not affect each other.
-pub async fn run_cells(
-    lab: &Lab,
-    cells: &[Cell],
+pub fn run_cells<'a>(
+    lab: &'a Lab,
+    cells: &'a [Cell],
     database: DatabaseKind,
     conditions: RunConditions,
-    out: &Path,
-) -> Result<(), LabError> {
-    let runner = CellRunner::new(lab, database, conditions, Injection::Enabled);
-    run_jobs(&runner, jobs(cells, out)).await
+    out: &'a Path,
+) -> LocalBoxFuture<'a, Result<(), LabError>> {
+    Box::pin(async move {
+        let runner = CellRunner::new(lab, database, conditions, Injection::Enabled);
+        run_jobs(&runner, jobs(cells, out)).await
+    })
 }
 
 fn injection(plan: &FaultPlan) -> Injection {

@@ -17,7 +17,7 @@ use flashlock_platform::clock::now;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::locked::journal::LockJournal;
 use flashlock_service::strategy::locked::record::Step;
-use futures::future::try_join_all;
+use futures::future::{LocalBoxFuture, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -96,10 +96,12 @@ impl LibraryReports {
 
 impl LibraryLock {
     /// Starts and warms the adapter of the [`LibrarySetup`] that `json` describes.
-    pub async fn start(json: &str) -> Result<Self, Box<dyn Error>> {
-        let setup: LibrarySetup = serde_json::from_str(json)?;
-        let started = Self::start_with(&setup).await;
-        started.inspect_err(|error| setup.reports.record_failure(&error.to_string()))
+    pub fn start(json: &str) -> LocalBoxFuture<'_, Result<Self, Box<dyn Error>>> {
+        Box::pin(async move {
+            let setup: LibrarySetup = serde_json::from_str(json)?;
+            let started = Self::start_with(&setup).await;
+            started.inspect_err(|error| setup.reports.record_failure(&error.to_string()))
+        })
     }
 
     async fn start_with(setup: &LibrarySetup) -> Result<Self, Box<dyn Error>> {
