@@ -3,6 +3,11 @@
 //! Both sides run in alternating rounds, and each result is the median of the per-round ratios, so
 //! background load affects both alike. Run `make bench` or `make bench ARGS="refuse"`.
 
+#![expect(
+    unreachable_pub,
+    reason = "a program exports nothing, so `pub` hides no dead code"
+)]
+
 #[path = "speed/adapter.rs"]
 mod adapter;
 #[path = "speed/backlog.rs"]

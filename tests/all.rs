@@ -7,6 +7,11 @@
 //! strategies, `redis-set-nx` and `redis-lua`. One scenario of every fault runs on PostgreSQL, MariaDB and
 //! MySQL.
 
+#![expect(
+    unreachable_pub,
+    reason = "a program exports nothing, so `pub` hides no dead code"
+)]
+
 mod audit;
 mod compare;
 mod docs;

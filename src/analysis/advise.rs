@@ -81,7 +81,7 @@ enum Variation {
 
 /// Ranks the safe configurations that hold the sale and meet the other `requirements`, by fewest
 /// extra servers and then from the simplest.
-pub(crate) fn advise(run: &Run, requirements: &Requirements) -> Advice {
+pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
     let ranking = Ranking::new(run, requirements).with_named_first();
     let choice = |row: &Row, reasons: Vec<Text>| Choice {
         name: row.name.clone(),

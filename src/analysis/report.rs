@@ -37,7 +37,7 @@ pub use self::limit::Limit;
 use crate::run::{Run, load, load_run_or_report, load_without_slices};
 
 /// Shortens the options of `flashlock compare` for a citation. Only that command knows its defaults.
-pub type WithoutDefaults = fn(Vec<String>) -> Vec<String>;
+pub(crate) type WithoutDefaults = fn(Vec<String>) -> Vec<String>;
 
 /// Writes the reports of the comparison or fault run in `dir`, replacing earlier ones, and prints its summary.
 pub fn present(

@@ -66,7 +66,7 @@ pub(crate) use self::outcome::outcome_of;
 pub(crate) use self::published::load_built_in;
 #[cfg(test)]
 pub(crate) use self::published::load_extract;
-pub use self::published::load_run_or_report;
+pub(crate) use self::published::load_run_or_report;
 pub(crate) use self::rates::{Rate, Rates};
 pub use self::row::NO_OVERSELLING;
 pub use self::row::Row;
@@ -282,7 +282,7 @@ impl Run {
 
     /// Returns the durability classes of `row`'s lock server, if it has one, and of its database.
     /// A class is `fsync`, `second`, `memory` or `unknown`.
-    pub(crate) fn durability(&self, row: &Row) -> (Option<&str>, &str) {
+    pub fn durability(&self, row: &Row) -> (Option<&str>, &str) {
         let class_of = |server: &str| {
             Some(
                 self.environment

@@ -7,7 +7,8 @@ mod catalogue;
 
 use std::fmt;
 
-pub use self::catalogue::{Catalogue, Message};
+pub use self::catalogue::Catalogue;
+pub use self::catalogue::Message;
 
 /// Builds a [`Text`] from a key in the calling crate's `MESSAGES`, followed by its arguments as
 /// `name = value`.

@@ -18,14 +18,6 @@ pub struct Value {
 }
 
 impl Value {
-    /// Returns whether both values have confidence intervals and these do not overlap.
-    pub fn is_apart(self, other: Self) -> bool {
-        let intervals = self.interval.zip(other.interval);
-        intervals.is_some_and(|([low, high], [other_low, other_high])| {
-            other_high < low || high < other_low
-        })
-    }
-
     /// Formats the value with half the width of its interval, as in `1,250 ±4%`. If the interval is
     /// too wide to say anything, the value is only marked as approximate.
     pub fn with_margin(self) -> String {

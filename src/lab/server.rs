@@ -200,7 +200,8 @@ impl ServerKind {
 }
 
 /// A Bash script that describes the Linux host, in the format of [`facts`].
-pub const MACHINE: &str = "echo cpu:$(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)
+pub(crate) const MACHINE: &str =
+    "echo cpu:$(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)
     echo kernel:$(uname -r); echo load:$(cut -d ' ' -f 1-3 /proc/loadavg)
     echo file_system:$(stat -f -c %T .)";
 

@@ -35,11 +35,11 @@ use crate::domain::order::{Order, OrderId, OrderState};
 use crate::gate;
 use crate::store::{Payment, PaymentOutcome, Store};
 use crate::strategy::{Servers, check_control};
-pub use deduct::booking::Outcome;
-pub use jobs::start_jobs;
+pub(crate) use deduct::booking::Outcome;
+pub(crate) use jobs::start_jobs;
 pub(crate) use reads::ActivitySnapshot;
 pub(crate) use reads::traffic::Traffic;
-pub use reconcile::Reconciliation;
+pub(crate) use reconcile::Reconciliation;
 pub(crate) use reconcile::oversell::Oversold;
 pub(crate) use restock::change::ChangeRequest;
 use sale::OpenSale;
@@ -233,7 +233,7 @@ impl App {
     }
 
     /// Returns whether the database has responded recently.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         lock(&self.database_seen_at).elapsed() < READINESS_TIMEOUT
     }
 

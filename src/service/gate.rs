@@ -42,16 +42,16 @@ pub(crate) use patience::with_patience;
 pub(crate) use queue::{Delivery, Queue, Totals};
 #[cfg(test)]
 pub(crate) use reconcile::Reading;
-pub use reconcile::{Reconciled, reconcile_one, reconcile_shard};
+pub(crate) use reconcile::{Reconciled, reconcile_one, reconcile_shard};
 pub(crate) use replicas::{REPLICATION_WAIT_MS, ReplicaSet, ReplicaSets};
 pub(crate) use snapshot::time_ms;
-pub use snapshot::{Hold, Snapshot};
+pub(crate) use snapshot::{Hold, Snapshot};
 
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
 const ORPHAN_AGE_MS: i64 = 3000;
 /// The most reservations that an activity may have, apart from those that wait in its queue.
 /// Reconciliation reads them all.
-pub const HOLDS_MAX: i64 = 4_000;
+pub(crate) const HOLDS_MAX: i64 = 4_000;
 const SHARDS: u8 = 64;
 const QUEUE_INDEX: &str = "queue-index";
 const QUEUE_STATE: &str = "queue-state";
@@ -68,7 +68,7 @@ static ADMIT_SCRIPTS: LazyLock<Vec<Script>> = LazyLock::new(|| {
 
 /// A method of reserving stock atomically.
 #[async_trait]
-pub trait Admit: Debug + Send + Sync {
+pub(crate) trait Admit: Debug + Send + Sync {
     /// Decides on the orders in sequence, and reserves units for those that it admits. Returns
     /// `None` if the shard has to be reconciled first.
     async fn admit(
@@ -89,7 +89,7 @@ pub trait Admit: Debug + Send + Sync {
 
 /// The gate's decision on one purchase.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Admission {
+pub(crate) enum Admission {
     /// The units are now reserved.
     Admitted,
     /// This purchase was admitted before.
@@ -177,7 +177,7 @@ impl Gate {
     }
 
     /// Records, in the background, that the user has an order which bypassed the gate.
-    pub fn remember(&self, user: &UserId, id: OrderId) {
+    pub(crate) fn remember(&self, user: &UserId, id: OrderId) {
         self.send_in_background(Cmd::hset(
             &self.buyers,
             user.as_ref(),
@@ -186,7 +186,7 @@ impl Gate {
     }
 
     /// Deletes the counts, so that nothing is admitted until they are reconciled.
-    pub async fn shut(&self) -> Result<(), Refusal> {
+    pub(crate) async fn shut(&self) -> Result<(), Refusal> {
         Ok(self.query(&Cmd::unlink(&self.left)).await?)
     }
 

@@ -3,9 +3,9 @@
 //! `serve` and `config` wire it together. A request then passes through `http`, `app` and
 //! `strategy` to `gate` (admission in Redis) and `store` (the database). `sink` delivers events.
 
-pub mod app;
+mod app;
 mod auth;
-pub(crate) mod bulkhead;
+mod bulkhead;
 pub mod config;
 pub mod console;
 pub mod control;
@@ -19,7 +19,7 @@ mod metric;
 mod redis_health;
 mod request_log;
 pub mod serve;
-pub(crate) mod sink;
+mod sink;
 pub mod store;
 pub mod strategy;
 pub mod tls;

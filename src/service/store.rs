@@ -55,9 +55,9 @@ use tokio::sync::Semaphore;
 
 use crate::domain::error::Refusal;
 pub use crate::domain::order::Payment;
-pub use activity::Watched;
+pub(crate) use activity::Watched;
 pub(crate) use backlog::QueuedActivity;
-pub use books::Book;
+pub(crate) use books::Book;
 pub(crate) use change::{ChangeKey, ChangeProgress, NewTimes};
 pub(crate) use claim::ClaimOrder;
 pub(crate) use cluster::MultiWriter;
@@ -74,26 +74,27 @@ pub(crate) use fence::{FencedRows, StockRead};
 pub(crate) use gate::GateView;
 pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub use migration::Migrator;
-pub use migration::OpenError;
-pub use order::OrdersOf;
+pub(crate) use migration::OpenError;
+pub(crate) use order::OrdersOf;
 pub(crate) use outbox::{ClaimedEvent, EVENT_LEASE, REJECTIONS_MAX};
-pub use outbox::{DeadLetter, Event};
+pub(crate) use outbox::{DeadLetter, Event};
 pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
-pub use payment::{PaymentOutcome, Refund};
+pub(crate) use payment::{PaymentOutcome, Refund};
 #[cfg(test)]
 pub(crate) use places::Places;
-pub use places::Workload;
+pub(crate) use places::Workload;
 use pool::Pool;
 pub use pool::STATEMENT_MAX;
 pub(crate) use primary::Layout;
 pub use primary::Role;
 pub use script::Literal;
 pub(crate) use settings::READER_VERSION;
+pub use stock::Fence;
 pub(crate) use stock::StockWrite;
-pub use stock::{Fence, Stock, Units};
+pub(crate) use stock::{Stock, Units};
 pub(crate) use ticket::{Ticket, Tickets};
-pub use transaction::{TRANSACTION_MAX, Tx};
-pub use transition::Written;
+pub(crate) use transaction::{TRANSACTION_MAX, Tx};
+pub(crate) use transition::Written;
 use unreadable::{Decoder, Reports};
 
 /// A handle to the database. Clones share one connection pool.

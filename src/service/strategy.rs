@@ -10,7 +10,7 @@
 //! | `etcd` | `src/lock/etcd.rs` | |
 //! | `db-unique-insert` | `src/lock/database.rs` | |
 
-pub mod db_advisory;
+pub(crate) mod db_advisory;
 mod db_buckets;
 pub mod db_conditional_update;
 pub mod db_for_update;
@@ -19,9 +19,9 @@ mod flaw;
 mod instruments;
 pub mod locked;
 pub mod no_lock;
-pub mod redis_lua;
-pub mod redis_watch;
-pub mod rslock;
+pub(crate) mod redis_lua;
+pub(crate) mod redis_watch;
+pub(crate) mod rslock;
 mod servers;
 mod substitute;
 
@@ -54,7 +54,7 @@ pub trait Strategy: Debug + Send + Sync {
 }
 
 /// Fails unless the service was started with `--allow-control`, which permits overselling.
-pub fn check_control(servers: &Servers) -> Result<(), Refusal> {
+pub(crate) fn check_control(servers: &Servers) -> Result<(), Refusal> {
     if !servers.allow_control {
         return Err(Refusal::invalid(
             "no-lock and the guard none can oversell, and need the option --allow-control",

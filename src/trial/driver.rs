@@ -17,13 +17,14 @@ use futures::{FutureExt, Stream, StreamExt};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-pub use self::accepted::{Accepted, AcceptedOrders, poll_accepted};
-pub use self::retry::{Backoff, GiveUp, Retry, Retryable, deadline};
+pub(crate) use self::accepted::{Accepted, AcceptedOrders, poll_accepted};
+pub use self::retry::{Backoff, GiveUp, Retry};
+pub(crate) use self::retry::{Retryable, deadline};
 use crate::journal::now;
 use crate::plan::{Arrivals, Trial};
 
 /// The duration of one step of a ramp ([`Arrivals::Stairs`]).
-pub const STAIR: Duration = Duration::from_secs(1);
+pub(crate) const STAIR: Duration = Duration::from_secs(1);
 /// The factor by which each step of a ramp raises the rate.
 const RAMP_FACTOR: f64 = 1.2;
 
@@ -130,7 +131,7 @@ impl Driver {
 }
 
 /// Returns the arrivals per second at the time `since` after the first, for a base rate of `rate`.
-pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
+pub(crate) fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
     let step = (since.as_nanos() / STAIR.as_nanos()) as i32;
     match arrivals {
         Arrivals::Constant | Arrivals::Poisson => rate,
@@ -143,7 +144,7 @@ pub fn rate_at(arrivals: Arrivals, rate: f64, since: Duration) -> f64 {
 /// Yields the scheduled time of each purchase when that time arrives.
 ///
 /// The schedule runs on a dedicated thread, because Tokio's timers can be a millisecond late.
-pub fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
+pub(crate) fn arrivals(arrivals: Arrivals, rate: f64, seed: u64) -> impl Stream<Item = u64> {
     let (sender, receiver) = mpsc::unbounded();
     std::thread::spawn(move || {
         let mut rng = StdRng::seed_from_u64(seed);

@@ -25,7 +25,6 @@ use flashlock_service::domain::strategy::StrategyKind;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-pub use self::place::CLOSE;
 pub use self::place::WRITE;
 pub use self::plan::FaultPlan;
 pub use self::repeat::repeat;

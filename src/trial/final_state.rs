@@ -40,7 +40,11 @@ pub async fn read(url: &str, sales: &[Sale<'_>]) -> Result<(), LabError> {
 ///
 /// Several comma-separated URLs denote a Redis Cluster. If Redis has no count for the sale, nothing
 /// is recorded, because an absent gate must not pass for one that has sold out.
-pub async fn read_gate(url: &str, sale: &Sale<'_>, key_suffix: &str) -> Result<(), LabError> {
+pub(crate) async fn read_gate(
+    url: &str,
+    sale: &Sale<'_>,
+    key_suffix: &str,
+) -> Result<(), LabError> {
     let gate = Gate::new(sale.activity, key_suffix, connect(url)?);
     let snapshot = gate.snapshot().await.map_err(io::Error::other)?;
     let Some(left) = snapshot

@@ -24,7 +24,7 @@ pub struct History<'a> {
 
 /// The final state of an order. See [`EventKind::Order`] for the fields.
 #[derive(Debug, Clone, Copy)]
-pub struct Order<'a> {
+pub(crate) struct Order<'a> {
     /// The event index.
     pub at: usize,
     pub id: &'a str,
@@ -128,7 +128,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the purchase attempts that completed during `phase`, with their response times.
-    pub fn calls_in(&self, phase: Phase) -> impl Iterator<Item = (u64, &'a Call)> + use<'a> {
+    pub(crate) fn calls_in(&self, phase: Phase) -> impl Iterator<Item = (u64, &'a Call)> + use<'a> {
         let begin = self.phases.iter().position(|(known, _)| *known == phase);
         let from = begin.map_or(self.events.len(), |n| self.phases[n].1);
         let to = begin
@@ -140,12 +140,12 @@ impl<'a> History<'a> {
     }
 
     /// Returns the last attempt of each purchase with its event index, in no particular order.
-    pub fn finals(&self) -> impl Iterator<Item = (usize, &'a Call)> {
+    pub(crate) fn finals(&self) -> impl Iterator<Item = (usize, &'a Call)> {
         self.finals.values().copied()
     }
 
     /// Counts the purchase attempts with this outcome.
-    pub fn answers(&self, answer: Answer) -> usize {
+    pub(crate) fn answers(&self, answer: Answer) -> usize {
         self.calls()
             .filter(|(_, _, call)| call.answer == answer)
             .count()
@@ -169,7 +169,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the cancellations and expiries with their completion times.
-    pub fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
+    pub(crate) fn returns(&self) -> impl Iterator<Item = (u64, &'a Change)> {
         self.changes().filter(|(_, change)| {
             !change.is_payment() && !change.is_delivery() && !change.is_refund_due()
         })
@@ -261,7 +261,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the final total and available units, summed over all SKUs.
-    pub fn stock(&self) -> Option<(i64, i64)> {
+    pub(crate) fn stock(&self) -> Option<(i64, i64)> {
         let skus = self
             .events
             .iter()
@@ -273,7 +273,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the gate's final available units and its number of reservations without an order.
-    pub fn gate(&self) -> Option<(i64, i64)> {
+    pub(crate) fn gate(&self) -> Option<(i64, i64)> {
         self.events.iter().find_map(|Event(_, _, kind)| match kind {
             EventKind::Gate { left, holds } => Some((*left, *holds)),
             _ => None,
@@ -281,7 +281,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the final state of every order.
-    pub fn orders(&self) -> impl Iterator<Item = Order<'a>> + use<'a> {
+    pub(crate) fn orders(&self) -> impl Iterator<Item = Order<'a>> + use<'a> {
         self.events
             .iter()
             .enumerate()
@@ -329,13 +329,13 @@ impl<'a> History<'a> {
     }
 
     /// Returns the time that it took to sell out, or `None` if the stock did not sell out.
-    pub fn selling_s(&self) -> Option<f64> {
+    pub(crate) fn selling_s(&self) -> Option<f64> {
         self.selling_period()
             .map(|(start, end)| (end - start) as f64 / 1e9)
     }
 
     /// Counts the distinct orders that were confirmed in the selling phase.
-    pub fn booked(&self) -> f64 {
+    pub(crate) fn booked(&self) -> f64 {
         let confirmed = self
             .calls_in(Phase::Selling)
             .filter(|(_, call)| matches!(call.answer, Booked | Replayed));
@@ -346,7 +346,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the throughput of sold-out responses after the stock has sold out.
-    pub fn refused_per_s(&self) -> Option<f64> {
+    pub(crate) fn refused_per_s(&self) -> Option<f64> {
         let refused: Vec<_> = self
             .calls_in(Phase::Refusing)
             .filter(|(_, call)| call.answer == SoldOut)
@@ -377,7 +377,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns how many milliseconds behind schedule each purchase was first sent.
-    pub fn late(&self) -> Vec<f64> {
+    pub(crate) fn late(&self) -> Vec<f64> {
         let mut sent = HashSet::new();
         let first = self
             .calls()
@@ -388,7 +388,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the duration of `phase`, if it has completed.
-    pub fn lasts_s(&self, phase: Phase) -> Option<f64> {
+    pub(crate) fn lasts_s(&self, phase: Phase) -> Option<f64> {
         let at = self.phases.iter().position(|(known, _)| *known == phase)?;
         let time = |n: usize| Some(self.events[self.phases.get(n)?.1].0);
         Some(time(at + 1)?.saturating_sub(time(at)?) as f64 / 1e9)
@@ -398,7 +398,7 @@ impl<'a> History<'a> {
     /// `names`. An example is `cpu_us` of `redis`.
     ///
     /// Returns `None` if a sample is missing or the sum decreased.
-    pub fn work(&self, phase: Phase, names: &[&str], unit: &str) -> Option<f64> {
+    pub(crate) fn work(&self, phase: Phase, names: &[&str], unit: &str) -> Option<f64> {
         let at = self.phases.iter().position(|(known, _)| *known == phase)?;
         let before = at.checked_sub(1).map_or(0, |before| self.phases[before].1);
         let start = self.phases[at].1;

@@ -14,7 +14,7 @@ use crate::metric::{self, Metric, row};
 use crate::plan::{Subject, Trial, Variant};
 
 /// The metrics that are computed from lock events.
-pub const HOLDS: &[Metric] = &[
+pub(crate) const HOLDS: &[Metric] = &[
     row(
         metric::OVERLAP_BELIEF_MS,
         "ms with two holders",
@@ -37,7 +37,7 @@ pub const HOLDS: &[Metric] = &[
 
 /// One acquisition of a lock, as its holder observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Hold {
+pub(crate) struct Hold {
     /// When the lock was requested.
     pub asked: u64,
     /// When the grant was received.
@@ -71,11 +71,6 @@ impl OpenHold {
             ..self.hold
         }
     }
-}
-
-/// Returns all holds of a trial in the order of their grants.
-pub fn holds(history: &History) -> Vec<Hold> {
-    holds_of(lock_steps(history).collect(), history.trial)
 }
 
 /// Returns the holds of each lock. Locks of different SKUs may overlap, and count their own tokens.
@@ -159,7 +154,7 @@ fn measure(history: &History, of: impl Fn(&[Hold]) -> f64) -> Option<f64> {
 }
 
 /// Returns the total time during which two or more clients believed that they held the lock.
-pub fn overlap_ms(holds: &[Hold]) -> f64 {
+pub(crate) fn overlap_ms(holds: &[Hold]) -> f64 {
     let begins = holds.iter().map(|hold| (hold.granted, 1));
     let mut changes: Vec<(u64, i32)> = begins
         .chain(holds.iter().map(|hold| (hold.ended, -1)))
@@ -179,7 +174,7 @@ pub fn overlap_ms(holds: &[Hold]) -> f64 {
 
 /// Returns the holds that violate token monotonicity (L3): their token does not exceed one that was
 /// granted before they were requested.
-pub fn overtaking(holds: &[Hold]) -> Vec<Hold> {
+pub(crate) fn overtaking(holds: &[Hold]) -> Vec<Hold> {
     let mut by_grant: Vec<(u64, i64)> = holds
         .iter()
         .filter_map(|hold| Some((hold.granted, hold.token?)))
@@ -200,7 +195,7 @@ pub fn overtaking(holds: &[Hold]) -> Vec<Hold> {
 }
 
 /// Returns the longest time from a request to its grant.
-pub fn wait_max_ms(holds: &[Hold]) -> f64 {
+pub(crate) fn wait_max_ms(holds: &[Hold]) -> f64 {
     let waits = holds.iter().map(|hold| hold.granted - hold.asked);
     waits.max().unwrap_or_default() as f64 / 1e6
 }
@@ -278,7 +273,8 @@ mod tests {
                 }),
                 ..Default::default()
             };
-            overlap_ms(&holds(&History::new(&trial, &events)))
+            let history = History::new(&trial, &events);
+            overlap_ms(&holds_by_lock(&history).remove(0))
         };
         assert_eq!(
             [

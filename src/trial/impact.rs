@@ -11,7 +11,7 @@ use crate::metric::{self, Metric, row};
 const FENCE_REJECTIONS: &str = "flashlock_fence_refusals_total";
 
 /// Throughput during a fault, recovery time, and the fault's lasting effects.
-pub const IMPACT: &[Metric] = &[
+pub(crate) const IMPACT: &[Metric] = &[
     row(
         metric::SELLING_RATE_DURING,
         "Orders/s during the fault",

@@ -257,7 +257,7 @@ pub enum Answer {
 
 impl Answer {
     /// Returns whether the client should repeat the request with the same idempotency key.
-    pub fn is_retryable(self) -> bool {
+    pub(crate) fn is_retryable(self) -> bool {
         matches!(self, Self::Busy | Self::Open)
     }
 }

@@ -27,7 +27,7 @@ pub mod explain;
 pub mod fault;
 pub mod final_state;
 pub mod history;
-pub mod holds;
+mod holds;
 pub mod impact;
 pub mod incident;
 pub mod journal;

@@ -68,6 +68,10 @@ pub enum Part {
 }
 
 /// Defines a metric.
-pub const fn row(name: &'static str, head: &'static str, of: fn(&History) -> Part) -> Metric {
+pub(crate) const fn row(
+    name: &'static str,
+    head: &'static str,
+    of: fn(&History) -> Part,
+) -> Metric {
     Metric { name, head, of }
 }

@@ -22,7 +22,8 @@ use crate::impact::IMPACT;
 use crate::journal::Answer::{self, Accepted, Booked, Busy, Open, SoldOut, Unexpected};
 use crate::journal::{Call, Event, EventKind, Phase};
 use crate::metric::Part::{Count, Mean, Quantile};
-pub use crate::metric::{self, Metric, Part, row};
+pub(crate) use crate::metric::row;
+pub use crate::metric::{self, Metric, Part};
 use crate::plan::Arrivals;
 use crate::stats;
 

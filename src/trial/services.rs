@@ -265,7 +265,7 @@ impl Services {
 
     /// Polls an asynchronously accepted order until it is decided, records the outcome, and returns
     /// whether it was booked.
-    pub async fn is_booked(&self, sale: &Sale<'_>, accepted: &Accepted) -> bool {
+    pub(crate) async fn is_booked(&self, sale: &Sale<'_>, accepted: &Accepted) -> bool {
         let Accepted {
             user, order, due, ..
         } = accepted;
@@ -295,7 +295,7 @@ impl Services {
     }
 
     /// Requests the product page and records the latency if the request succeeds.
-    pub async fn look(&self, sale: &Sale<'_>) {
+    pub(crate) async fn look(&self, sale: &Sale<'_>) {
         let sent = now();
         if self.load_page(sale.activity, 0).await.is_ok() {
             sale.journal.add("buyer", EventKind::Look { sent });

@@ -18,7 +18,6 @@ use uuid::Uuid;
 pub use self::blocked::blocked_transactions;
 use self::recorder::Recorder;
 pub use self::recorder::{collect_lock_events, lock_events};
-pub use self::servers::replace_ip;
 pub use self::servers::{DATABASE_URL, Servers};
 use crate::journal::Evidence;
 use crate::plan::Target;

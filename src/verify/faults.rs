@@ -43,7 +43,12 @@ struct GroupKey {
 }
 
 /// Writes one journal per scenario to `out`. Fails if an adapter exits or violates the protocol.
-pub async fn run(lab: &Lab, launch: &Launch, scenarios: &[Scenario], out: &Path) -> io::Result<()> {
+pub(crate) async fn run(
+    lab: &Lab,
+    launch: &Launch,
+    scenarios: &[Scenario],
+    out: &Path,
+) -> io::Result<()> {
     let key_of = |scenario: &Scenario| GroupKey {
         setup: scenario.fault.setup,
         lease_ms: scenario.lease_ms(launch.hello.lease_ms),

@@ -26,7 +26,7 @@ impl Condition {
     }
 
     /// Returns the delay that the condition adds, if that is what is varied.
-    pub(crate) fn rtt_ms(self) -> Option<f64> {
+    pub fn rtt_ms(self) -> Option<f64> {
         self.value_of(Parameter::RttMs)
     }
 

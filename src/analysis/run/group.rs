@@ -35,7 +35,7 @@ impl Group {
 }
 
 impl Run {
-    pub(crate) fn rows(&self) -> &[Row] {
+    pub fn rows(&self) -> &[Row] {
         &self.rows
     }
 
@@ -57,7 +57,7 @@ impl Run {
         self.rows_in(Group::Results)
     }
 
-    pub(crate) fn loads(&self) -> &[Row] {
+    pub fn loads(&self) -> &[Row] {
         self.rows_in(Group::Loads)
     }
 

@@ -68,7 +68,7 @@ impl Model {
 
 impl Run {
     /// Fits the model of `row`'s configuration, if it is unbatched and ran at two delays.
-    pub(crate) fn model(&self, row: &Row) -> Option<Model> {
+    pub fn model(&self, row: &Row) -> Option<Model> {
         let distance = |ms: &f64| (ms - CROSS_ZONE_RTT_MS).abs();
         let delay_ms = self
             .conditions()

@@ -48,7 +48,7 @@ struct Validity {
 }
 
 /// Reads a run directory, a `report.json`, or a directory that has only that file.
-pub fn load_run_or_report(path: &Path) -> io::Result<Run> {
+pub(crate) fn load_run_or_report(path: &Path) -> io::Result<Run> {
     let report = path.join("report.json");
     if path.is_file() {
         load_report(path)

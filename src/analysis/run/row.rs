@@ -97,7 +97,7 @@ impl Row {
         self.trial.strategy()
     }
 
-    pub(crate) fn database(&self) -> DatabaseKind {
+    pub fn database(&self) -> DatabaseKind {
         self.trial.conditions.database
     }
 
@@ -275,7 +275,7 @@ impl Row {
     }
 
     /// Returns the value of the metric `name` in each block that measured it.
-    pub(crate) fn samples(&self, name: &str) -> Vec<f64> {
+    pub fn samples(&self, name: &str) -> Vec<f64> {
         self.samples
             .get(name)
             .into_iter()

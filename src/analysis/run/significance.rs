@@ -86,7 +86,7 @@ impl Run {
     }
 
     /// Returns how the throughput of `row` compares with that of `other`.
-    pub(crate) fn standing(&self, row: &Row, other: &Row) -> Standing {
+    pub fn standing(&self, row: &Row, other: &Row) -> Standing {
         self.tested_ratio(row, other)
             .map_or(Standing::Undecided, Standing::of)
     }

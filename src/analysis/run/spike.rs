@@ -13,7 +13,7 @@ impl Run {
     }
 
     /// Returns the further sales that check the map.
-    pub fn map_checks(&self) -> Vec<&Row> {
+    pub(crate) fn map_checks(&self) -> Vec<&Row> {
         self.rows_with(Workload::Sale(Purpose::MapCheck)).collect()
     }
 }

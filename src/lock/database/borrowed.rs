@@ -19,7 +19,7 @@ pub(super) struct Borrowed {
 }
 
 impl Borrowed {
-    pub async fn from_pool(pool: &AnyPool) -> Result<Self, Error> {
+    pub(crate) async fn from_pool(pool: &AnyPool) -> Result<Self, Error> {
         Ok(Self {
             connection: pool.acquire().await?,
             is_reusable: true,

@@ -31,7 +31,7 @@ const SLOW: Duration = Duration::from_secs(4);
 
 /// A queue of items `T` that are processed in batches, each yielding a result `R`.
 #[derive(Debug)]
-pub struct Batcher<T, R> {
+pub(crate) struct Batcher<T, R> {
     queue: mpsc::Sender<Request<T, R>>,
 }
 
@@ -47,7 +47,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     /// Starts `workers` tasks that pass up to `size` items to `call`, in order of arrival. `call`
     /// returns one result per item, and must be safe to repeat after an error. `name` labels the
     /// batch size metric.
-    pub fn new<F>(
+    pub(crate) fn new<F>(
         name: &'static str,
         size: usize,
         workers: usize,
@@ -61,7 +61,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
 
     /// Like [`Self::new`], but a worker forms its batch only once `wait_for_turn` has returned the
     /// function to call. Batches therefore grow during that wait, and contain no item that expired in it.
-    pub fn taking_turns<W, C, F>(
+    pub(crate) fn taking_turns<W, C, F>(
         name: &'static str,
         size: usize,
         workers: usize,
@@ -111,13 +111,13 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
 
     /// Queues an item and waits for its result. If this is cancelled before its batch starts, the
     /// item is dropped.
-    pub async fn submit(&self, item: T) -> Result<R, Refusal> {
+    pub(crate) async fn submit(&self, item: T) -> Result<R, Refusal> {
         let result = self.enqueue(item, Instant::now() + WAIT_MAX, None)?;
         result.await.unwrap_or(Err(Refusal::OutcomeUnknown))
     }
 
     /// Like [`Self::submit`], but returns `Busy` at `deadline` unless the item's batch has started.
-    pub async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, Refusal> {
+    pub(crate) async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, Refusal> {
         let (take, mut taken) = oneshot::channel();
         let mut result = self.enqueue(item, deadline, Some(take))?;
         let result = match timeout_at(deadline, &mut result).await {
@@ -154,9 +154,9 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
 /// One batcher `B` per key, so that a blocked key delays no other. A batcher lives only while
 /// requests use it, so unknown keys occupy no memory.
 #[derive(Debug)]
-pub struct Batchers<K, B>(std::sync::Mutex<HashMap<K, Weak<B>>>);
+pub(crate) struct Batchers<K, B>(std::sync::Mutex<HashMap<K, Weak<B>>>);
 
-pub type PerActivity<T, R> = Batchers<Uuid, Batcher<T, R>>;
+pub(crate) type PerActivity<T, R> = Batchers<Uuid, Batcher<T, R>>;
 
 impl<K, B> Default for Batchers<K, B> {
     fn default() -> Self {
@@ -166,7 +166,7 @@ impl<K, B> Default for Batchers<K, B> {
 
 impl<K: Eq + Hash, B> Batchers<K, B> {
     /// Returns the key's batcher, calling `start` if it has none.
-    pub fn get_or_start(&self, key: K, start: impl FnOnce() -> B) -> Arc<B> {
+    pub(crate) fn get_or_start(&self, key: K, start: impl FnOnce() -> B) -> Arc<B> {
         let mut batchers = lock(&self.0);
         if let Some(batcher) = batchers.get(&key).and_then(Weak::upgrade) {
             return batcher;

@@ -65,7 +65,7 @@ struct Reader {
 }
 
 impl Precheck {
-    pub fn new(
+    pub(crate) fn new(
         activity: &Activity,
         store: Store,
         gate: Option<Arc<GateClient>>,
@@ -105,7 +105,7 @@ impl Precheck {
 
     /// Returns whether the stored activity has another opening time than the one that was loaded.
     /// It may then be a new activity with the same id, so every check fails with `Busy`.
-    pub fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         self.reader.is_outdated.load(Ordering::Relaxed)
     }
 
@@ -113,7 +113,7 @@ impl Precheck {
     ///
     /// While the pool is busy, even an old read is enough for sync booking, which checks everything again.
     /// Otherwise, each of many sales would need two turns for a batch.
-    pub fn can_skip(&self, order: &NewOrder) -> bool {
+    pub(crate) fn can_skip(&self, order: &NewOrder) -> bool {
         let saves_a_turn = || {
             self.backlog.is_none()
                 && self.reader.store.is_pool_busy()
@@ -123,19 +123,19 @@ impl Precheck {
         (self.skip.is_pending() || saves_a_turn()) && !self.last_read().rules_out(order)
     }
 
-    pub fn last_read(&self) -> &Arc<LastRead> {
+    pub(crate) fn last_read(&self) -> &Arc<LastRead> {
         &self.reader.last_read
     }
 
     /// Checks a purchase against a read that starts after this call.
-    pub async fn check(&self, order: &Arc<NewOrder>) -> Verdict {
+    pub(crate) async fn check(&self, order: &Arc<NewOrder>) -> Verdict {
         self.find(order).await?.verdict
     }
 
     /// Checks a purchase that has just arrived. One that has a reservation from an earlier request
     /// proceeds even without stock: if it were refused here, it could still be booked once units
     /// are returned. Likewise, a queued purchase outlasts a pause and the closing time.
-    pub async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Verdict {
+    pub(crate) async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Verdict {
         let mut finding = self.find(order).await?;
         // A concurrent duplicate may have been queued between the read of Redis and the closing.
         if self.backlog.is_some() && matches!(finding.verdict, Err(Refusal::ActivityEnded { .. })) {

@@ -96,7 +96,7 @@ const MAINTENANCE: [Job; 5] = [
 ];
 
 /// Starts the background jobs. When `stop` is cancelled, each finishes its current step and ends.
-pub fn start_jobs(app: &Arc<App>, stop: &CancellationToken, monitoring_only: bool) {
+pub(crate) fn start_jobs(app: &Arc<App>, stop: &CancellationToken, monitoring_only: bool) {
     let run = |job: Job| job.run(Arc::clone(app), stop.clone());
     for job in MONITORING {
         app.tasks.spawn(run(job));

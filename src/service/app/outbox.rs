@@ -64,7 +64,7 @@ struct Attempt {
 impl App {
     /// Updates the outbox metrics if a receiver is configured. Always returns `false`: no work
     /// remains.
-    pub async fn count_events(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn count_events(&self) -> Result<bool, Refusal> {
         if self.relay.is_some() {
             let (waiting, dead) = self.store.count_events().await?;
             metrics::gauge!(metric::OUTBOX_EVENTS, "state" => "waiting").set(waiting as f64);
@@ -75,7 +75,7 @@ impl App {
 
     /// Starts sending due events and records finished attempts. Call it again for as long as it
     /// returns `true`.
-    pub async fn send_events(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn send_events(&self) -> Result<bool, Refusal> {
         let Some(relay) = &self.relay else {
             return Ok(false);
         };

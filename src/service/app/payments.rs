@@ -27,7 +27,7 @@ pub(super) struct Payments {
 }
 
 impl Payments {
-    pub fn new(store: Store) -> Self {
+    pub(crate) fn new(store: Store) -> Self {
         Self {
             store,
             batchers: PerActivity::default(),
@@ -35,7 +35,7 @@ impl Payments {
     }
 
     /// Records a provider's transaction once. A replay returns its recorded outcome.
-    pub async fn pay(&self, order: OrderId, payment: &Payment) -> Paid {
+    pub(crate) async fn pay(&self, order: OrderId, payment: &Payment) -> Paid {
         let batcher = self.batchers.get_or_start(order.activity, || {
             let store = self.store.clone();
             Batcher::new("payment", BATCH_SIZE, WORKERS, move |payments| {
@@ -67,7 +67,7 @@ impl Payments {
     }
 
     /// Records a payment that may have to deduct its order's units.
-    pub async fn pay_and_deduct(
+    pub(crate) async fn pay_and_deduct(
         &self,
         deductions: &Deductions,
         order: Order,

@@ -43,7 +43,7 @@ pub struct Reconciliation {
 
 impl App {
     /// Reports an activity's stock counts without changing them.
-    pub async fn reconciliation(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
+    pub(crate) async fn reconciliation(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
         let sale = self.sale(id).await?;
         let mut counts = None;
         let mut holds = Some(Vec::new());

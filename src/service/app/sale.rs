@@ -49,7 +49,7 @@ pub(super) struct OpenSale {
 }
 
 impl OpenSale {
-    pub fn new(
+    pub(crate) fn new(
         activity: Activity,
         store: &Store,
         servers: &Servers,
@@ -98,7 +98,7 @@ impl OpenSale {
     }
 
     /// Returns the line that books `order`.
-    pub fn line(&self, order: &NewOrder) -> Arc<BookingLine> {
+    pub(crate) fn line(&self, order: &NewOrder) -> Arc<BookingLine> {
         match &self.lines {
             Lines::One(line) => Arc::clone(line),
             Lines::PerLockSet(lines) => {
@@ -109,18 +109,18 @@ impl OpenSale {
     }
 
     /// Returns the stock reservations in Redis, if the strategy uses them.
-    pub fn gate(&self) -> Option<&Gate> {
+    pub(crate) fn gate(&self) -> Option<&Gate> {
         self.gate_client.as_ref().map(|client| &client.gate)
     }
 
     /// Runs the critical section. Not cancel safe: dropping the future during COMMIT would release
     /// the lock too early.
-    pub async fn apply(&self, change: &Change<'_>) -> Applied {
+    pub(crate) async fn apply(&self, change: &Change<'_>) -> Applied {
         self.writer.apply(change).await
     }
 
     /// Does the same as [`Self::apply`] through another handle to the database.
-    pub async fn apply_on(&self, store: &Store, change: &Change<'_>) -> Applied {
+    pub(crate) async fn apply_on(&self, store: &Store, change: &Change<'_>) -> Applied {
         self.writer
             .strategy
             .apply(store, &self.activity, change)
@@ -128,12 +128,12 @@ impl OpenSale {
     }
 
     /// Returns the queue, if the activity has async booking.
-    pub fn backlog(&self) -> Option<&Arc<Backlog>> {
+    pub(crate) fn backlog(&self) -> Option<&Arc<Backlog>> {
         self.gate_client.as_ref()?.backlog.as_ref()
     }
 
     /// Returns the order if Redis holds a reservation for it.
-    pub async fn accepted(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+    pub(crate) async fn accepted(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
         let Some(gate) = self.gate() else {
             return Ok(None);
         };

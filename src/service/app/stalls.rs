@@ -63,14 +63,14 @@ impl Attempts {
 
 impl Stalls {
     /// Notes an attempt, so that one which never returns also counts as a stall.
-    pub fn begin(&self, work: Work) {
+    pub(crate) fn begin(&self, work: Work) {
         lock(&self.0)
             .entry(work)
             .or_insert_with(Attempts::new)
             .failed_at = None;
     }
 
-    pub fn record<T>(&self, work: Work, result: &Result<T, impl Display>) {
+    pub(crate) fn record<T>(&self, work: Work, result: &Result<T, impl Display>) {
         let mut all = self.recent();
         match result {
             Ok(_) => drop(all.remove(&work)),
@@ -88,24 +88,24 @@ impl Stalls {
     }
 
     /// Returns whether `work` has been attempted since it last succeeded.
-    pub fn is_failing(&self, work: Work) -> bool {
+    pub(crate) fn is_failing(&self, work: Work) -> bool {
         self.recent().contains_key(&work)
     }
 
     /// Forgets `work`, because it has been done elsewhere.
-    pub fn forget(&self, work: Work) {
+    pub(crate) fn forget(&self, work: Work) {
         lock(&self.0).remove(&work);
     }
 
     /// Forgets the work of `job` for the activities that are not `is_current`.
-    pub fn retain(&self, job: &'static str, is_current: impl Fn(Uuid) -> bool) {
+    pub(crate) fn retain(&self, job: &'static str, is_current: impl Fn(Uuid) -> bool) {
         lock(&self.0).retain(|work, _| match *work {
             Work::For(name, activity) if name == job => is_current(activity),
             _ => true,
         });
     }
 
-    pub fn current(&self) -> Vec<Stall> {
+    pub(crate) fn current(&self) -> Vec<Stall> {
         let all = self.recent();
         // One failure that is not retried for a while, such as a lone event's, is no stall yet.
         let stalled = all.iter().filter(|(_, attempts)| {

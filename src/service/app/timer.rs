@@ -10,15 +10,15 @@ use super::lock;
 pub(super) struct Timer(Arc<Mutex<Instant>>);
 
 impl Timer {
-    pub fn expired() -> Self {
+    pub(crate) fn expired() -> Self {
         Self(Arc::new(Mutex::new(Instant::now())))
     }
 
-    pub fn set(&self, from_now: Duration) {
+    pub(crate) fn set(&self, from_now: Duration) {
         *lock(&self.0) = Instant::now() + from_now;
     }
 
-    pub fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         Instant::now() < *lock(&self.0)
     }
 }

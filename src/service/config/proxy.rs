@@ -17,7 +17,7 @@ const OWN_SEGMENTS: [&str; 7] = [
 ];
 
 #[derive(Debug, Clone, clap::Args)]
-pub struct ProxyOptions {
+pub(crate) struct ProxyOptions {
     /// How long an idle connection stays open. It should exceed the proxy's own idle timeout.
     #[arg(
         help_heading = "Behind a proxy",
@@ -43,7 +43,7 @@ pub struct ProxyOptions {
 
 /// A path without a trailing slash, so the root is empty. Requests carry it as an extension.
 #[derive(Debug, Clone)]
-pub struct BasePath(pub Arc<str>);
+pub(crate) struct BasePath(pub Arc<str>);
 
 impl BasePath {
     fn parse(text: &str) -> Result<Self, String> {

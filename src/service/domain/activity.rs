@@ -10,11 +10,12 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use super::id::{Sku, UserId};
-pub use super::order_state::Deduct;
+pub(crate) use super::id::Sku;
+pub use super::id::UserId;
+pub(crate) use super::order_state::Deduct;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, StrategyKind};
-pub use rate_limit::{Rate, RateLimits};
+pub(crate) use rate_limit::{Rate, RateLimits};
 
 /// The batch size of an activity that does not set one.
 pub const DEFAULT_BATCH_MAX: u16 = 64;
@@ -302,7 +303,7 @@ fn require(condition: bool, pointer: &str, rule: &str) -> Result<(), Refusal> {
 }
 
 /// Returns whether `number` is a valid quantity. The Lua scripts accept at most nine digits.
-pub fn is_units(number: i64) -> bool {
+pub(crate) fn is_units(number: i64) -> bool {
     (1..=100_000_000).contains(&number)
 }
 

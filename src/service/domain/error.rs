@@ -177,7 +177,7 @@ pub enum Refusal {
 }
 
 /// The media type of error responses.
-pub const PROBLEM_JSON: &str = "application/problem+json";
+pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 
 #[derive(Serialize)]
 struct Problem<'a> {

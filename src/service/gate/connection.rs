@@ -65,13 +65,13 @@ impl Redis {
     }
 
     /// Returns a client with a dedicated connection, as `WATCH` requires.
-    pub fn take_own(&self) -> Self {
+    pub(crate) fn take_own(&self) -> Self {
         let idle = self.idle().pop();
         idle.unwrap_or_else(|| Self::new(Server::clone(&self.server), self.timeout))
     }
 
     /// Keeps a client from [`Self::take_own`] for reuse.
-    pub fn give_back(&self, own: Self) {
+    pub(crate) fn give_back(&self, own: Self) {
         self.idle().push(own);
     }
 

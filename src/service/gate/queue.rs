@@ -34,7 +34,7 @@ impl FromRedisValue for Entries {
 
 /// The keys of one activity's queue. They are in the same hash slot as its gate.
 #[derive(Debug, Clone)]
-pub struct Queue {
+pub(crate) struct Queue {
     pub gate: Gate,
     pub stream: String,
     /// Finds a queued purchase by its id. It has the same format as [`Gate::holds`].
@@ -45,7 +45,7 @@ pub struct Queue {
 
 /// An entry that a consumer has to book and then acknowledge.
 #[derive(Debug, Clone)]
-pub struct Delivery {
+pub(crate) struct Delivery {
     pub entry: String,
     purchase: String,
     /// `None` if the entry is malformed.
@@ -54,7 +54,7 @@ pub struct Delivery {
 
 /// An atomic read of the stock counts and the queue. Its size does not depend on the backlog.
 #[derive(Debug)]
-pub struct Inspection {
+pub(crate) struct Inspection {
     pub counts: HashMap<String, i64>,
     pub totals: Totals,
     /// The number of entries that have not been delivered.
@@ -65,20 +65,20 @@ pub struct Inspection {
 
 /// Running totals of units by SKU.
 #[derive(Debug)]
-pub struct Totals(HashMap<String, i64>);
+pub(crate) struct Totals(HashMap<String, i64>);
 
 impl Totals {
     /// Returns the units of the entries that have not been delivered.
-    pub fn waiting(&self, sku: &Sku) -> i64 {
+    pub(crate) fn waiting(&self, sku: &Sku) -> i64 {
         self.get(&Self::waiting_field(sku))
     }
 
     /// Returns the units of all entries that were ever delivered.
-    pub fn delivered(&self, sku: &Sku) -> i64 {
+    pub(crate) fn delivered(&self, sku: &Sku) -> i64 {
         self.get(&format!("delivered:{sku}"))
     }
 
-    pub fn waiting_field(sku: &Sku) -> String {
+    pub(crate) fn waiting_field(sku: &Sku) -> String {
         format!("waiting:{sku}")
     }
 
@@ -89,7 +89,7 @@ impl Totals {
 }
 
 impl Queue {
-    pub fn of(gate: &Gate) -> Self {
+    pub(crate) fn of(gate: &Gate) -> Self {
         Self {
             gate: gate.clone(),
             stream: gate.key("queue"),
@@ -99,19 +99,19 @@ impl Queue {
     }
 
     /// Returns the backlog: the number of entries that have not been acknowledged.
-    pub async fn depth(&self) -> RedisResult<u64> {
+    pub(crate) async fn depth(&self) -> RedisResult<u64> {
         self.gate.query(&Cmd::xlen(&self.stream)).await
     }
 
     /// Returns the oldest `count` entries.
-    pub async fn oldest(&self, count: i64) -> RedisResult<Vec<Hold>> {
+    pub(crate) async fn oldest(&self, count: i64) -> RedisResult<Vec<Hold>> {
         let (Entries(entries), time) = self.run(("oldest", count)).await?;
         Ok(self.parse_all(&entries, time_ms(time)))
     }
 
     /// Takes up to `count` entries, preferring those that another consumer has left pending for
     /// `reclaim_after`. It takes no new ones while [`HOLDS_MAX`] are pending.
-    pub async fn deliver(
+    pub(crate) async fn deliver(
         &self,
         consumer: &str,
         count: usize,
@@ -128,7 +128,7 @@ impl Queue {
     }
 
     /// Deletes entries whose outcome is committed to the database. It is idempotent.
-    pub async fn acknowledge(&self, deliveries: &[Delivery]) -> RedisResult<()> {
+    pub(crate) async fn acknowledge(&self, deliveries: &[Delivery]) -> RedisResult<()> {
         if deliveries.is_empty() {
             return Ok(());
         }
@@ -140,19 +140,19 @@ impl Queue {
     }
 
     /// Deletes the pending entry of an order whose rejection is committed. It is idempotent.
-    pub async fn withdraw(&self, order: OrderId) -> RedisResult<()> {
+    pub(crate) async fn withdraw(&self, order: OrderId) -> RedisResult<()> {
         self.run(("withdraw", order.purchase.to_string())).await
     }
 
     /// Records that a pending order has failed alone. Returns its id if that has made it stuck.
-    pub async fn count_failure(&self, delivery: &Delivery) -> RedisResult<Option<OrderId>> {
+    pub(crate) async fn count_failure(&self, delivery: &Delivery) -> RedisResult<Option<OrderId>> {
         let failures: u64 = self.run(("count_failure", &delivery.purchase)).await?;
         let order = delivery.order.as_ref().filter(|_| failures == FAILURES_MAX);
         Ok(order.map(|order| order.id))
     }
 
     /// Returns the pending orders that keep failing alone.
-    pub async fn stuck(&self) -> RedisResult<Vec<OrderId>> {
+    pub(crate) async fn stuck(&self) -> RedisResult<Vec<OrderId>> {
         let purchases: Vec<String> = self.run(("stuck", FAILURES_MAX)).await?;
         let activity = self.gate.activity;
         let purchases = purchases
@@ -163,7 +163,7 @@ impl Queue {
             .collect())
     }
 
-    pub async fn inspect(&self) -> RedisResult<Inspection> {
+    pub(crate) async fn inspect(&self) -> RedisResult<Inspection> {
         let (counts, state, depth, Entries(pending), time): (_, _, usize, _, _) =
             self.run("inspect").await?;
         Ok(Inspection {
@@ -174,7 +174,7 @@ impl Queue {
         })
     }
 
-    pub async fn totals(&self) -> RedisResult<Totals> {
+    pub(crate) async fn totals(&self) -> RedisResult<Totals> {
         self.gate
             .query(&Cmd::hgetall(&self.state))
             .await
@@ -182,12 +182,12 @@ impl Queue {
     }
 
     /// Sets the time, by the clock of Redis, from which nothing is admitted.
-    pub async fn close_at(&self, closes_at: Timestamp) -> RedisResult<()> {
+    pub(crate) async fn close_at(&self, closes_at: Timestamp) -> RedisResult<()> {
         self.run(("close_at", closes_at.as_millisecond())).await
     }
 
     /// Stops admission and deletes the queue, unless it has a backlog. Returns whether it did.
-    pub async fn remove_if_empty(&self) -> RedisResult<bool> {
+    pub(crate) async fn remove_if_empty(&self) -> RedisResult<bool> {
         self.run("remove").await
     }
 
@@ -195,7 +195,7 @@ impl Queue {
     ///
     /// WAIT covers only what precedes the last write of its own connection. The pipeline therefore
     /// finds the entries and then writes, which also works for a replay and across a failover.
-    pub async fn replicated(
+    pub(crate) async fn replicated(
         &self,
         orders: &[Arc<NewOrder>],
         replicas: u8,

@@ -117,7 +117,7 @@ impl Reading {
 }
 
 /// Reconciles one gate with the database.
-pub async fn reconcile_one(store: &Store, gate: &Gate) -> Result<Reconciled, Refusal> {
+pub(crate) async fn reconcile_one(store: &Store, gate: &Gate) -> Result<Reconciled, Refusal> {
     reconcile_all(store, std::slice::from_ref(gate))
         .await?
         .pop()
@@ -126,7 +126,7 @@ pub async fn reconcile_one(store: &Store, gate: &Gate) -> Result<Reconciled, Ref
 
 /// Reconciles all gates of one shard, and returns a result for each. Once none has stale counts, it
 /// loads the shard's script, which enables admission.
-pub async fn reconcile_shard(
+pub(crate) async fn reconcile_shard(
     store: &Store,
     gates: &[Gate],
 ) -> Result<Vec<Result<Reconciled, Refusal>>, Refusal> {
@@ -187,7 +187,7 @@ impl Gate {
     ///
     /// The lease is named after this gate, so that deployments with separate databases can share a
     /// Redis. The processes of one deployment must therefore pick the same gate of the shard.
-    pub async fn claim_reconciliation(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn claim_reconciliation(&self) -> Result<bool, Refusal> {
         let key = self.key("healer");
         let mut claim = cmd("SET");
         claim.arg((key, READER_VERSION, "NX", "GET", "PX", LEASE_MS));

@@ -69,7 +69,7 @@ struct Replication {
 
 impl ReplicaSets {
     /// With `fixed`, that many replicas are required, whatever the masters have.
-    pub fn new(redis: &Redis, fixed: Option<u8>) -> Self {
+    pub(crate) fn new(redis: &Redis, fixed: Option<u8>) -> Self {
         let sets = Self {
             redis: redis.take_own(),
             fixed,
@@ -83,7 +83,7 @@ impl ReplicaSets {
     }
 
     /// Returns the set that holds the keys with this hash tag.
-    pub fn of(&self, tag: impl std::fmt::Display) -> Arc<ReplicaSet> {
+    pub(crate) fn of(&self, tag: impl std::fmt::Display) -> Arc<ReplicaSet> {
         let record_key = if self.redis.is_cluster() {
             format!("flashlock:{{{tag}}}:replicas")
         } else {
@@ -107,7 +107,7 @@ impl ReplicaSets {
     }
 
     /// Reads every master again. One that is unavailable is skipped, and left to the server checks.
-    pub async fn refresh(&self) {
+    pub(crate) async fn refresh(&self) {
         if self.fixed != Some(0) {
             let sets = Vec::from_iter(lock(&self.by_record_key).values().cloned());
             join_all(sets.iter().map(|set| set.refresh())).await;
@@ -117,12 +117,12 @@ impl ReplicaSets {
 
 impl ReplicaSet {
     /// Returns whether a write is known to need no replica.
-    pub fn needs_none(&self) -> bool {
+    pub(crate) fn needs_none(&self) -> bool {
         lock(&self.state).required == Some(0)
     }
 
     /// Returns the number of replicas that a write must reach.
-    pub async fn required(&self) -> RedisResult<u8> {
+    pub(crate) async fn required(&self) -> RedisResult<u8> {
         let known = lock(&self.state).required;
         match known {
             Some(required) => Ok(required),
@@ -131,12 +131,12 @@ impl ReplicaSet {
     }
 
     /// Returns whether a required replica has been absent for seconds.
-    pub fn is_missing_one(&self) -> bool {
+    pub(crate) fn is_missing_one(&self) -> bool {
         lock(&self.state).is_missing
     }
 
     /// Describes the missing replicas and the remedy, if any is missing.
-    pub fn shortfall(&self) -> Option<String> {
+    pub(crate) fn shortfall(&self) -> Option<String> {
         let state = lock(&self.state);
         let required = state.required.filter(|_| state.is_missing)?;
         let remedy = match self.fixed {
@@ -151,7 +151,7 @@ impl ReplicaSet {
     }
 
     /// Returns the master's `INFO`.
-    pub async fn info(&self) -> RedisResult<String> {
+    pub(crate) async fn info(&self) -> RedisResult<String> {
         let mut read = pipe();
         read.exists(&self.record_key).ignore().cmd("INFO");
         let (info,) = read.query_async(&mut self.redis.clone()).await?;
@@ -159,7 +159,7 @@ impl ReplicaSet {
     }
 
     /// Reads the master, and returns the number of required replicas.
-    pub async fn refresh(&self) -> RedisResult<u8> {
+    pub(crate) async fn refresh(&self) -> RedisResult<u8> {
         let read = self.read().await;
         let now = Instant::now();
         let mut state = lock(&self.state);

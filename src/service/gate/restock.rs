@@ -32,7 +32,7 @@ pub(super) enum NewCount {
 }
 
 impl NewCount {
-    pub fn applied_to(self, previous: Option<i64>) -> i64 {
+    pub(crate) fn applied_to(self, previous: Option<i64>) -> i64 {
         match self {
             Self::Exactly(count) => count,
             Self::LowerBy(excess) => (previous.unwrap_or_default() - excess).max(0),

@@ -78,7 +78,7 @@ impl Gate {
     }
 
     /// Returns whether each of the orders has a reservation, queued or not.
-    pub async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, Refusal> {
+    pub(crate) async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, Refusal> {
         type Records = Vec<Option<String>>;
         let (held, queued): (Records, Records) = pipe()
             .add_command(find(&self.holds, orders))

@@ -12,7 +12,7 @@ use crate::config::BasePath;
 impl BasePath {
     /// Makes the router serve its paths with and without the prefix, and refer to them with it. The
     /// shortcut knows no prefix, so it is dropped.
-    pub fn apply(self, handlers: Handlers) -> Handlers {
+    pub(crate) fn apply(self, handlers: Handlers) -> Handlers {
         if self.0.is_empty() {
             return handlers;
         }

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::limit::ConnectionLimit;
-pub use self::request::Handlers;
+pub(crate) use self::request::Handlers;
 
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 

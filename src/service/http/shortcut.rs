@@ -22,7 +22,7 @@ use crate::import::OrderIds;
 
 const ROUTE: &str = "/v1/activities/{id}/orders";
 
-pub struct Shortcut {
+pub(crate) struct Shortcut {
     app: Arc<App>,
     access: Arc<Access>,
     order_ids: OrderIds,
@@ -31,7 +31,7 @@ pub struct Shortcut {
 
 impl Shortcut {
     /// `access` must be the router's, so that both share its concurrency limits.
-    pub fn new(app: Arc<App>, access: Arc<Access>, order_ids: OrderIds) -> Self {
+    pub(crate) fn new(app: Arc<App>, access: Arc<Access>, order_ids: OrderIds) -> Self {
         Self {
             app,
             access,

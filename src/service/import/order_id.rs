@@ -21,7 +21,7 @@ use crate::store::{Migrator, text};
 
 /// Derives order ids with the hash that each activity uses. Handlers receive it as an extractor.
 #[derive(Debug, Clone, Default)]
-pub struct OrderIds {
+pub(crate) struct OrderIds {
     /// The set never changes while the service runs, because the conversion is offline.
     converted_activities: Option<Arc<HashSet<Uuid>>>,
 }
@@ -31,7 +31,7 @@ impl OrderIds {
     /// migrate`.
     ///
     /// Call this before opening the store, which would accept a partly converted database.
-    pub async fn load(database_url: &str) -> Result<Self, ImportError> {
+    pub(crate) async fn load(database_url: &str) -> Result<Self, ImportError> {
         let mut database = Migrator::connect(database_url).await?;
         let converted_activities = match schema::stage(&mut database).await? {
             Stage::Unconverted => return Err(ImportError::Unconverted),

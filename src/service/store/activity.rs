@@ -28,7 +28,7 @@ const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, key_s
 
 /// An activity that background jobs maintain, from a minute before it opens until it is settled.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Watched {
+pub(crate) struct Watched {
     pub id: Uuid,
     pub key_suffix: String,
     pub strategy: StrategyKind,
@@ -171,7 +171,7 @@ impl Store {
     }
 
     /// Returns the activities that background jobs currently maintain.
-    pub async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
+    pub(crate) async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
         self.watched_where("TRUE").await
     }
 
@@ -206,7 +206,7 @@ impl Store {
     }
 
     /// Marks an ended activity as settled, which stops its jobs and starts its retention period.
-    pub async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
         // A change that moves the closing time may have committed since the caller's read.
         let update = self.dialect.sql(
             "UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL \

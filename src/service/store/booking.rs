@@ -42,7 +42,7 @@ pub(super) struct BookingBatch<'a> {
 impl<'a> BookingBatch<'a> {
     /// Allocates stock to the purchases in order of arrival, at most one per user, and to none that has expired.
     /// Fails unless the activity is open.
-    pub fn allocate(
+    pub(crate) fn allocate(
         activity: &Activity,
         purchases: &[Arc<NewOrder>],
         stock: &'a Stock,
@@ -77,7 +77,7 @@ impl<'a> BookingBatch<'a> {
         })
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.orders.iter().all(Option::is_none)
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct NewTimes {
 }
 
 impl NewTimes {
-    pub fn is_empty(self) -> bool {
+    pub(crate) fn is_empty(self) -> bool {
         self.opens_at.is_none() && self.closes_at.is_none()
     }
 }

@@ -9,7 +9,7 @@ use super::{Dialect, Store, text};
 use crate::domain::error::Refusal;
 
 /// A table whose rows become due at a stored time.
-pub struct Queue<'a> {
+pub(crate) struct Queue<'a> {
     pub table: &'a str,
     /// The columns to return, including `id`.
     pub columns: &'a str,

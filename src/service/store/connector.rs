@@ -102,7 +102,7 @@ impl Connector {
     }
 
     /// Returns the dialect of the URL, which does not distinguish MariaDB from MySQL.
-    pub(crate) fn dialect(&self) -> Dialect {
+    pub fn dialect(&self) -> Dialect {
         self.dialect
     }
 
@@ -163,7 +163,7 @@ impl Connector {
     }
 
     /// Returns the hosts or the file, without credentials.
-    pub(crate) fn address(&self) -> String {
+    pub fn address(&self) -> String {
         let hosts: Vec<&str> = self.url.hosts.iter().map(|host| &*host.address).collect();
         hosts.join(",")
     }

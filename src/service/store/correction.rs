@@ -34,7 +34,7 @@ impl Store {
     }
 
     /// Returns the activity's last 100 corrections, newest first.
-    pub async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
+    pub(crate) async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
         let select = &format!(
             "SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id \
              LIMIT 100"

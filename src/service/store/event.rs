@@ -51,7 +51,7 @@ pub(super) struct EventIds {
 
 impl EventIds {
     /// Takes the order and the payload of a stored event.
-    pub fn of_stored(order: OrderId, payload: &str) -> Self {
+    pub(crate) fn of_stored(order: OrderId, payload: &str) -> Self {
         let stored = serde_json::from_str::<StoredPayload>(payload).ok();
         Self {
             order,
@@ -60,14 +60,14 @@ impl EventIds {
     }
 
     /// Returns the ids that the events before `event` may have.
-    pub fn predecessors(&self, event: Uuid) -> Vec<Uuid> {
+    pub(crate) fn predecessors(&self, event: Uuid) -> Vec<Uuid> {
         let sequence = [CREATED, PAID].into_iter().map(|kind| self.of(kind));
         let earlier = sequence.take_while(|ids| !ids.contains(&event));
         earlier.flatten().collect()
     }
 
     /// Returns the ids that the events after the first may have.
-    pub fn successors(&self) -> Vec<Uuid> {
+    pub(crate) fn successors(&self) -> Vec<Uuid> {
         [self.of(PAID), self.of(CLOSED)].concat()
     }
 

@@ -61,7 +61,7 @@ pub(crate) struct ClaimedEvent {
 
 /// An event to deliver. Its id derives from the transition, so receivers can deduplicate.
 #[derive(Debug, Clone)]
-pub struct Event {
+pub(crate) struct Event {
     pub id: Uuid,
     /// A JSON object.
     pub payload: String,
@@ -71,7 +71,7 @@ pub struct Event {
 
 /// An event that the receiver has rejected too often.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
-pub struct DeadLetter {
+pub(crate) struct DeadLetter {
     pub id: Uuid,
     pub order_id: String,
     pub payload: serde_json::Value,
@@ -157,7 +157,7 @@ impl Store {
     }
 
     /// Deletes delivered events.
-    pub async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
+    pub(crate) async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
         if !ids.is_empty() {
             let delete = "DELETE FROM outbox WHERE id {in_ids}";
             self.execute(self.dialect.sql_with_ids(delete, ids)).await?;
@@ -167,7 +167,7 @@ impl Store {
 
     /// Schedules a retry after `pause`. A failure with `is_refused` counts towards making the event
     /// a dead letter.
-    pub async fn event_failed(
+    pub(crate) async fn event_failed(
         &self,
         id: Uuid,
         why: String,
@@ -186,7 +186,7 @@ impl Store {
     }
 
     /// Returns the numbers of pending events and of dead letters, each capped at 100,000.
-    pub async fn count_events(&self) -> Result<(i64, i64), Refusal> {
+    pub(crate) async fn count_events(&self) -> Result<(i64, i64), Refusal> {
         let count = |which| {
             format!(
                 "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT \
@@ -204,7 +204,7 @@ impl Store {
     }
 
     /// Lists dead letters in ascending order of id, starting after `after`.
-    pub async fn dead_letters(
+    pub(crate) async fn dead_letters(
         &self,
         after: Option<Uuid>,
         limit: i64,
@@ -218,7 +218,7 @@ impl Store {
 
     /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is
     /// not a dead letter.
-    pub async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
         self.resolve_dead_letter(id, Resolution::Replay).await
     }
 

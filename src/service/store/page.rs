@@ -33,7 +33,7 @@ impl Store {
 impl TimeList<'_> {
     /// Returns a query for the columns, and for the time as `entry_at`. Its parameters are the key,
     /// the time to continue after (twice), the id to continue after, and the row limit.
-    pub fn page_query(&self, dialect: Dialect) -> String {
+    pub(crate) fn page_query(&self, dialect: Dialect) -> String {
         let Self {
             columns,
             table,

@@ -36,7 +36,7 @@ pub enum PaymentOutcome {
 
 /// A payment that has to be refunded.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
-pub struct Refund {
+pub(crate) struct Refund {
     pub id: Uuid,
     pub order_id: OrderId,
     pub provider: String,
@@ -203,7 +203,11 @@ impl Store {
     }
 
     /// Lists due refunds in ascending order of id, starting after `after`.
-    pub async fn refunds(&self, after: Option<Uuid>, limit: i64) -> Result<Vec<Refund>, Refusal> {
+    pub(crate) async fn refunds(
+        &self,
+        after: Option<Uuid>,
+        limit: i64,
+    ) -> Result<Vec<Refund>, Refusal> {
         let select = "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM \
             payment WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
         let after = after.map(|id| id.to_string()).unwrap_or_default();
@@ -211,7 +215,7 @@ impl Store {
     }
 
     /// Records that a refund has been made. Repeating this has no effect.
-    pub async fn refund_done(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn refund_done(&self, id: Uuid) -> Result<(), Refusal> {
         let update =
             "UPDATE payment SET outcome = 'REFUNDED' WHERE id = ? AND outcome <> 'APPLIED'";
         match self

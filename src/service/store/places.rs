@@ -18,7 +18,7 @@ use crate::domain::error::Refusal;
 /// A kind of work for one activity. Each has one reserved connection, so payments continue while
 /// the stock is locked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Workload {
+pub(crate) enum Workload {
     /// Writes to the activity or its stock.
     Stock(Uuid),
     Payment(Uuid),
@@ -58,7 +58,7 @@ pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphore
 }
 
 impl Places {
-    pub fn new(count: usize) -> Self {
+    pub(crate) fn new(count: usize) -> Self {
         Self {
             free: Arc::new(Semaphore::new(count)),
             spare: Arc::new(Semaphore::new(1)),
@@ -70,7 +70,7 @@ impl Places {
     }
 
     /// Returns a handle that uses only the spare connection, so it neither waits for other work nor delays it.
-    pub fn spare(&self) -> Self {
+    pub(crate) fn spare(&self) -> Self {
         Self {
             free: Arc::clone(&self.spare),
             turn: None,
@@ -78,12 +78,12 @@ impl Places {
         }
     }
 
-    pub fn are_taken(&self) -> bool {
+    pub(crate) fn are_taken(&self) -> bool {
         self.free.available_permits() == 0
     }
 
     /// Returns a handle that has a place. The wait needs no deadline, because each purchase has its own.
-    pub async fn wait_for_turn(&self) -> Self {
+    pub(crate) async fn wait_for_turn(&self) -> Self {
         let turn = Arc::clone(&self.turns).acquire_owned().await.ok();
         let place = Arc::clone(&self.free).acquire_owned().await.ok();
         Self {
@@ -93,7 +93,7 @@ impl Places {
     }
 
     /// Takes the place of this handle's turn, or else waits for a free one.
-    pub async fn take(&self) -> Result<Place, Refusal> {
+    pub(crate) async fn take(&self) -> Result<Place, Refusal> {
         let Some(turn) = &self.turn else {
             return acquire(&self.free).await.map(Place::FromPool);
         };
@@ -105,7 +105,7 @@ impl Places {
     }
 
     /// Waits until `workload` may take another connection for a write. A batch gives up its turn meanwhile.
-    pub async fn write_permit(
+    pub(crate) async fn write_permit(
         &self,
         workload: Workload,
         wait: Duration,
@@ -129,7 +129,7 @@ impl Places {
 
 impl Place {
     /// Returns a permit that goes back to the pool, and not to a turn.
-    pub fn into_permit(self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn into_permit(self) -> Option<OwnedSemaphorePermit> {
         match self {
             Self::FromPool(permit) => Some(permit),
             Self::FromTurn(mut turn) => turn.place.take(),

@@ -25,7 +25,7 @@ const TIMELINE: &str = "
 
 /// What a server reports about itself.
 #[derive(Debug, Clone)]
-pub struct Server {
+pub(crate) struct Server {
     /// The start time in microseconds. It identifies a server that several addresses lead to.
     pub started_at: String,
     pub is_writable: bool,
@@ -42,7 +42,7 @@ struct Timeline {
 
 /// One address of the URL, and its server or the reason why that is unreachable.
 #[derive(Debug)]
-pub struct Host {
+pub(crate) struct Host {
     pub address: String,
     pub server: Result<Server, String>,
 }
@@ -68,7 +68,7 @@ pub(super) struct Election {
 
 /// The servers of a URL with several hosts.
 #[derive(Debug)]
-pub(crate) struct Layout {
+pub struct Layout {
     /// The address of the primary.
     pub primary: String,
     /// Whether the primary is known to have been a standby.

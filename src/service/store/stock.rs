@@ -81,7 +81,7 @@ pub struct Fence {
 
 impl Stock {
     /// Returns the first SKU whose available stock is less than the requested quantity.
-    pub fn short_of<'a>(&self, lines: &'a [Line]) -> Option<&'a Sku> {
+    pub(crate) fn short_of<'a>(&self, lines: &'a [Line]) -> Option<&'a Sku> {
         let short = lines
             .iter()
             .find(|line| self.left_of(&line.sku) < line.quantity);
@@ -89,7 +89,7 @@ impl Stock {
     }
 
     /// Returns a SKU's available stock, or 0 if the activity does not sell it.
-    pub fn left_of(&self, sku: &Sku) -> i64 {
+    pub(crate) fn left_of(&self, sku: &Sku) -> i64 {
         self.skus.get(sku).map_or(0, |units| units.left)
     }
 
@@ -103,7 +103,7 @@ impl Stock {
     }
 
     /// Returns the refusal for a purchase unless the activity is open.
-    pub fn check_open(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_open(&self) -> Result<(), Refusal> {
         match Phase::at(self.now, self.state, self.opens_at..self.closes_at) {
             Phase::Scheduled => Err(Refusal::ActivityNotOpen {
                 opens_at: self.opens_at,
@@ -186,7 +186,7 @@ impl Store {
 
 impl Tx {
     /// Reads the stock, and locks its rows until the transaction ends.
-    pub async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
+    pub(crate) async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
         let select = LOCK.sql(self.dialect).bind(activity.to_string());
         decode_stock(&self.rows(select).await?, self.begun)
     }
@@ -198,7 +198,7 @@ impl Tx {
     }
 
     /// Takes the activity's advisory lock until the transaction ends.
-    pub async fn advisory_lock(&mut self, activity: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn advisory_lock(&mut self, activity: Uuid) -> Result<(), Refusal> {
         match self.dialect {
             Dialect::Sqlite => Err(Refusal::invalid("SQLite has no advisory locks")),
             Dialect::Postgres => {
@@ -227,7 +227,7 @@ impl Tx {
     }
 
     /// Returns a SKU's available stock and its version.
-    pub async fn stock_version(
+    pub(crate) async fn stock_version(
         &mut self,
         activity: Uuid,
         sku: &Sku,
@@ -247,7 +247,7 @@ impl Tx {
     }
 
     /// Adds `units`, which may be negative. Returns `false` if the stock would fall below zero.
-    pub async fn add_stock(
+    pub(crate) async fn add_stock(
         &mut self,
         activity: Uuid,
         sku: &Sku,
@@ -266,7 +266,7 @@ impl Tx {
 
     /// Overwrites the count. This is correct only if the caller has had mutual exclusion since
     /// reading it.
-    pub async fn set_stock(
+    pub(crate) async fn set_stock(
         &mut self,
         activity: Uuid,
         sku: &Sku,
@@ -278,7 +278,7 @@ impl Tx {
 
     /// Overwrites the count, or returns `false` if a later lock holder has stored its fencing
     /// token.
-    pub async fn set_stock_fenced(
+    pub(crate) async fn set_stock_fenced(
         &mut self,
         activity: Uuid,
         sku: &Sku,
@@ -313,7 +313,7 @@ impl Tx {
     }
 
     /// Overwrites the count, or returns `false` if its version has changed.
-    pub async fn set_stock_at(
+    pub(crate) async fn set_stock_at(
         &mut self,
         activity: Uuid,
         sku: &Sku,

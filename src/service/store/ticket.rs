@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 /// A purchase's right to be booked. Either its transaction claims it, or its caller withdraws it, but never both.
 #[derive(Debug, Clone)]
-pub struct Ticket {
+pub(crate) struct Ticket {
     pub deadline: Instant,
     fate: Arc<OnceLock<Fate>>,
 }
@@ -18,7 +18,7 @@ enum Fate {
 }
 
 impl Ticket {
-    pub fn new(deadline: Instant) -> Self {
+    pub(crate) fn new(deadline: Instant) -> Self {
         Self {
             deadline,
             fate: Arc::default(),
@@ -26,7 +26,7 @@ impl Ticket {
     }
 
     /// Returns whether a transaction may book the purchase. That is decided by the first call.
-    pub fn claim(&self) -> bool {
+    pub(crate) fn claim(&self) -> bool {
         let by_the_clock = || {
             if Instant::now() < self.deadline {
                 Fate::Claimed
@@ -38,7 +38,7 @@ impl Ticket {
     }
 
     /// Returns whether it is certain that no transaction will book the purchase.
-    pub fn withdraw(&self) -> bool {
+    pub(crate) fn withdraw(&self) -> bool {
         *self.fate.get_or_init(|| Fate::Withdrawn) == Fate::Withdrawn
     }
 }
@@ -49,17 +49,17 @@ pub(crate) struct Tickets(pub Arc<[Ticket]>);
 
 impl Tickets {
     /// Claims the tickets that are still valid. Returns `false` if the batch has lost all of its purchases.
-    pub fn claim_all(&self) -> bool {
+    pub(crate) fn claim_all(&self) -> bool {
         self.0.is_empty() || self.0.iter().filter(|ticket| ticket.claim()).count() > 0
     }
 
     /// Returns whether the purchase at `index` may be booked.
-    pub fn claim(&self, index: usize) -> bool {
+    pub(crate) fn claim(&self, index: usize) -> bool {
         self.0.get(index).is_none_or(Ticket::claim)
     }
 
     /// Returns the time after which no purchase of the batch is worth waiting for.
-    pub fn last_deadline(&self) -> Option<Instant> {
+    pub(crate) fn last_deadline(&self) -> Option<Instant> {
         self.0.iter().map(|ticket| ticket.deadline).max()
     }
 }

@@ -30,7 +30,7 @@ use crate::domain::error::Refusal;
 
 /// A transaction that has taken longer is rolled back. This bounds how far back a scan for new
 /// orders has to reach.
-pub const TRANSACTION_MAX: Duration = Duration::from_secs(10);
+pub(crate) const TRANSACTION_MAX: Duration = Duration::from_secs(10);
 const SAVEPOINT: &str = "booking";
 
 /// A write transaction. Dropping it rolls it back. After a statement has failed, it cannot commit.

@@ -11,7 +11,7 @@ use crate::store::{StockWrite, Store};
 
 /// Sells under an advisory lock.
 #[derive(Debug)]
-pub struct Advisory;
+pub(crate) struct Advisory;
 
 #[async_trait]
 impl Strategy for Advisory {

@@ -11,7 +11,7 @@ use crate::gate::{Admission, Admit, Gate, HOLDS_MAX, Queue, field, record};
 
 /// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]
-pub struct Lua;
+pub(crate) struct Lua;
 
 #[async_trait]
 impl Admit for Lua {

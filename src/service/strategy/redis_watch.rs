@@ -20,7 +20,7 @@ const ATTEMPTS_MAX: u64 = 20;
 
 /// Reserves stock with a Redis transaction.
 #[derive(Debug)]
-pub struct Watch;
+pub(crate) struct Watch;
 
 /// Where reservations are written, and how many there may be.
 struct Target<'a> {

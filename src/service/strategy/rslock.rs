@@ -20,7 +20,7 @@ const RETRY: Duration = Duration::from_millis(5);
 
 /// A RedLock client from the `rslock` crate.
 #[derive(Debug, Clone)]
-pub struct Rslock(Arc<Managers>);
+pub(crate) struct Rslock(Arc<Managers>);
 
 struct Lease {
     taken: Taken,
@@ -29,7 +29,7 @@ struct Lease {
 }
 
 impl Rslock {
-    pub fn new(nodes: Vec<ConnectionInfo>) -> Self {
+    pub(crate) fn new(nodes: Vec<ConnectionInfo>) -> Self {
         Self(Arc::new(Managers::new(nodes)))
     }
 }

@@ -65,13 +65,13 @@ impl Servers {
     }
 
     /// Returns the client of the `rslock` crate.
-    pub fn rslock(&self, strategy: StrategyKind) -> Result<Rslock, Refusal> {
+    pub(crate) fn rslock(&self, strategy: StrategyKind) -> Result<Rslock, Refusal> {
         self.rslock.clone().ok_or_else(|| missing(strategy))
     }
 
     /// Fails if the database lacks the locks that `strategy` needs, as SQLite and multi-writer
     /// clusters do.
-    pub fn check_advisory(&self, strategy: StrategyKind) -> Result<(), Refusal> {
+    pub(crate) fn check_advisory(&self, strategy: StrategyKind) -> Result<(), Refusal> {
         if self.is_sqlite {
             return Err(Refusal::invalid_field(
                 "/strategy",

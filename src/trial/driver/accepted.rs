@@ -11,7 +11,7 @@ const POLLS_MAX: usize = 8;
 
 /// An order for which a gate has reserved stock, and which is not booked yet.
 #[derive(Debug)]
-pub struct Accepted {
+pub(crate) struct Accepted {
     pub user: String,
     pub key: u8,
     pub due: u64,
@@ -21,7 +21,7 @@ pub struct Accepted {
 impl Accepted {
     /// Returns the event for the outcome of the booking. That belongs to the original request, so it
     /// keeps that request's start time.
-    pub fn outcome(&self, at: u64, answer: Answer) -> Event {
+    pub(crate) fn outcome(&self, at: u64, answer: Answer) -> Event {
         let call = Call {
             due: self.due,
             sent: self.due,
@@ -36,10 +36,10 @@ impl Accepted {
 
 /// The queue of orders that wait to be polled.
 #[derive(Debug)]
-pub struct AcceptedOrders(UnboundedSender<Accepted>);
+pub(crate) struct AcceptedOrders(UnboundedSender<Accepted>);
 
 impl AcceptedOrders {
-    pub fn push(&self, order: Accepted) {
+    pub(crate) fn push(&self, order: Accepted) {
         // Sending cannot fail, because the receiver outlives all purchases.
         let _ = self.0.unbounded_send(order);
     }
@@ -47,7 +47,7 @@ impl AcceptedOrders {
 
 /// Runs `purchases`, and calls `poll` for each order that they queue. With `polls_late`, polling begins
 /// after the last purchase, so that it does not add to the load that is being measured.
-pub async fn poll_accepted<P: Future<Output = ()>, F: Future<Output = ()>>(
+pub(crate) async fn poll_accepted<P: Future<Output = ()>, F: Future<Output = ()>>(
     polls_late: bool,
     purchases: impl FnOnce(AcceptedOrders) -> P,
     poll: impl Fn(Accepted) -> F,

@@ -88,7 +88,7 @@ impl Backoff {
 }
 
 /// Returns the time `patience` after `since`, which is on the clock of [`now`].
-pub fn deadline(since: u64, patience: Duration) -> Instant {
+pub(crate) fn deadline(since: u64, patience: Duration) -> Instant {
     let waited = Duration::from_nanos(now().saturating_sub(since));
     Instant::now() + patience.saturating_sub(waited)
 }

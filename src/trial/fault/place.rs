@@ -18,7 +18,7 @@ pub(super) const PRE_CHECK: Place = in_database("look", Point::Request(&[tag::FI
 /// The stock write of a purchase.
 pub const WRITE: Place = in_database("write", Point::Request(&[tag::WRITE_STOCK]));
 /// The stock write of a cancellation. At this point the victim cancels an order instead of buying.
-pub const CLOSE: Place = in_database("close", WRITE.point);
+pub(crate) const CLOSE: Place = in_database("close", WRITE.point);
 /// The victim has sent COMMIT, but the database has not received it.
 pub(super) const COMMIT: Place =
     in_database("commit", Point::Request(&[tag::WRITE_STOCK, tag::COMMIT]));

@@ -243,7 +243,7 @@ impl FaultTestbed {
     }
 
     /// Resumes paused servers and restarts those that have exited.
-    pub async fn revive_servers(&self) -> Result<(), LabError> {
+    pub(crate) async fn revive_servers(&self) -> Result<(), LabError> {
         for node in [&self.database].into_iter().chain(&self.lock_servers) {
             node.process.resume();
             if !node.is_running() {
@@ -292,7 +292,7 @@ impl FaultTestbed {
     }
 
     /// Returns the number of whole leases for which the victim has been held.
-    pub fn leases_kept(&self) -> u128 {
+    pub(crate) fn leases_kept(&self) -> u128 {
         self.current.held_since.elapsed().as_millis() / self.current.lease.as_millis().max(1)
     }
 

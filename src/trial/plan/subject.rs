@@ -165,7 +165,7 @@ impl Subject {
         }
     }
 
-    pub(crate) fn transactions(&self) -> Transactions {
+    pub fn transactions(&self) -> Transactions {
         match self {
             Self::Strategy(_) | Self::Variant(..) => Transactions::Flashlock,
             Self::Ordinary(_) | Self::Library { .. } => Transactions::Ordinary,

@@ -59,7 +59,7 @@ pub struct Complexity {
 
 impl Trial {
     /// Returns the same subject in the same conditions and block, under another workload.
-    pub fn under(&self, workload: Workload, load: Load) -> Self {
+    pub(crate) fn under(&self, workload: Workload, load: Load) -> Self {
         Self {
             workload,
             load,

@@ -205,7 +205,7 @@ fn reroute((_, urls): &mut Variable, node: &Node, proxy: Ipv4Addr) {
 
 /// Replaces `ip` with `by` in comma-separated URLs, except where `ip` is the prefix of a longer
 /// address.
-pub fn replace_ip(urls: &str, ip: &str, by: &str) -> String {
+pub(crate) fn replace_ip(urls: &str, ip: &str, by: &str) -> String {
     let urls = urls.split(',').map(|url| match url.split_once(ip) {
         Some((before, after)) if !after.starts_with(|c: char| c.is_ascii_digit()) => {
             format!("{before}{by}{after}")

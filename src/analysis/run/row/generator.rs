@@ -21,7 +21,7 @@ const SCHEDULE_SLIP_MS: f64 = 100.0;
 
 impl Row {
     /// Returns whether the load generator, rather than the service, limited the results.
-    pub fn is_client_bound(&self) -> bool {
+    pub(crate) fn is_client_bound(&self) -> bool {
         let workload = &self.trial.workload;
         // Near saturation, requests are always sent late, so the delay is not evidence there.
         let is_near_saturation = match workload {

@@ -54,7 +54,7 @@ impl Cursor {
 }
 
 impl BuyerIndex {
-    pub fn new(activity: Uuid) -> Self {
+    pub(crate) fn new(activity: Uuid) -> Self {
         Self {
             activity,
             ..Self::default()
@@ -62,14 +62,14 @@ impl BuyerIndex {
     }
 
     /// Returns whether the purchase or its user may have an order for the SKUs of the last refresh.
-    pub fn may_contain(&self, purchase: &NewOrder) -> bool {
+    pub(crate) fn may_contain(&self, purchase: &NewOrder) -> bool {
         !self.is_current
             || self.hashes.contains(&hash(&purchase.id.purchase))
             || self.hashes.contains(&hash(&purchase.user))
     }
 
     /// Loads one page of new orders, unless the stock versions show that `skus` have none.
-    pub async fn refresh(
+    pub(crate) async fn refresh(
         &mut self,
         store: &Store,
         stock: &Stock,

@@ -16,7 +16,7 @@ use crate::store::Stock;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
-pub struct LastRead {
+pub(crate) struct LastRead {
     reads: Mutex<Option<Reads>>,
     /// The concurrency limit, which follows the total stock.
     limits: Arc<Limits>,
@@ -64,14 +64,14 @@ impl LastRead {
     }
 
     /// Returns whether the activity was not open, or had too few units for the purchase.
-    pub fn rules_out(&self, purchase: &NewOrder) -> bool {
+    pub(crate) fn rules_out(&self, purchase: &NewOrder) -> bool {
         lock(&self.reads)
             .as_ref()
             .is_some_and(|reads| unavailable_sku(purchase, &reads.latest).is_some())
     }
 
     /// Returns the units that were left of the purchase's SKUs together.
-    pub fn units_left(&self, purchase: &NewOrder) -> Option<i64> {
+    pub(crate) fn units_left(&self, purchase: &NewOrder) -> Option<i64> {
         let reads = lock(&self.reads);
         let stock = &reads.as_ref()?.latest;
         Some(
@@ -90,7 +90,7 @@ impl LastRead {
     }
 
     /// Returns the time until the activity closes, by the database's clock.
-    pub fn closes_in(&self) -> Option<SignedDuration> {
+    pub(crate) fn closes_in(&self) -> Option<SignedDuration> {
         let reads = lock(&self.reads);
         let stock = &reads.as_ref()?.latest;
         Some(
@@ -102,7 +102,7 @@ impl LastRead {
 
     /// Estimates when the first of the purchase's SKUs sells out. All processes together are taken
     /// to sell at least `units_per_s_min`.
-    pub fn sells_out_in(&self, purchase: &NewOrder, units_per_s_min: f64) -> Duration {
+    pub(crate) fn sells_out_in(&self, purchase: &NewOrder, units_per_s_min: f64) -> Duration {
         let reads = lock(&self.reads);
         let Some(Reads {
             latest,

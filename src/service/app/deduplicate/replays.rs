@@ -24,7 +24,7 @@ const STOCK_AGE_MAX: Duration = Duration::from_millis(250);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub struct Replays {
+pub(crate) struct Replays {
     store: Store,
     /// It starts on first use, because an `App` may be created outside of a runtime.
     lookups: OnceLock<Batcher<Lookup, Option<Order>>>,
@@ -37,7 +37,7 @@ struct Lookup {
 }
 
 impl Replays {
-    pub fn new(store: Store) -> Self {
+    pub(crate) fn new(store: Store) -> Self {
         Self {
             store,
             lookups: OnceLock::new(),
@@ -45,7 +45,7 @@ impl Replays {
     }
 
     /// Returns the order with this id, if the database shows one in time. `last_read` belongs to its sale.
-    pub async fn original(&self, id: OrderId, last_read: &Arc<LastRead>) -> Option<Order> {
+    pub(crate) async fn original(&self, id: OrderId, last_read: &Arc<LastRead>) -> Option<Order> {
         let lookups = self.lookups.get_or_init(|| {
             let store = self.store.on_spare_connection();
             Batcher::new("replay", BATCH_SIZE, 1, move |batch| {

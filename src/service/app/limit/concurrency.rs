@@ -12,7 +12,7 @@ use crate::app::lock;
 const IN_FLIGHT_PER_UNIT: usize = 2;
 
 #[derive(Debug)]
-pub struct Limits {
+pub(crate) struct Limits {
     room: Arc<Semaphore>,
     quota: Mutex<usize>,
 }
@@ -31,7 +31,7 @@ impl Limits {
     /// the limit cannot keep buyers from units that have been returned.
     ///
     /// Beyond the limit, a purchase waits only if it has `patience`, and only for that long.
-    pub async fn enter(
+    pub(crate) async fn enter(
         &self,
         patience: impl FnOnce() -> Option<Duration>,
     ) -> Option<OwnedSemaphorePermit> {
@@ -44,13 +44,13 @@ impl Limits {
             .ok()
     }
 
-    pub fn quota(&self) -> u64 {
+    pub(crate) fn quota(&self) -> u64 {
         *lock(&self.quota) as u64
     }
 
     /// Sizes the limit for a total stock of `units`. The first pre-check does so before any purchase enters.
     /// Room that is in use is removed by a later call.
-    pub fn resize(&self, units: u64) {
+    pub(crate) fn resize(&self, units: u64) {
         let wanted = usize::try_from(units)
             .unwrap_or(usize::MAX)
             .saturating_mul(IN_FLIGHT_PER_UNIT)

@@ -37,7 +37,7 @@ enum Decision {
 }
 
 impl RateLimiter {
-    pub fn new(activity: &Activity, redis: Option<&Redis>) -> Self {
+    pub(crate) fn new(activity: &Activity, redis: Option<&Redis>) -> Self {
         let settings = activity.effective_rate_limits();
         if settings.shared && redis.is_none() {
             tracing::warn!(activity = %activity.id, "rate limits are local without --redis-url");
@@ -60,12 +60,12 @@ impl RateLimiter {
         }
     }
 
-    pub fn limits_skus(&self) -> bool {
+    pub(crate) fn limits_skus(&self) -> bool {
         self.skus.is_some()
     }
 
     /// Takes one token from the user's bucket.
-    pub async fn check_user(&self, user: &UserId) -> Result<(), Refusal> {
+    pub(crate) async fn check_user(&self, user: &UserId) -> Result<(), Refusal> {
         match &self.users {
             Some(limit) => limit.take(&[user.as_ref()]).await,
             None => Ok(()),
@@ -73,7 +73,7 @@ impl RateLimiter {
     }
 
     /// Takes one token for each SKU of a cart, or none if any of the buckets is empty.
-    pub async fn check_skus(&self, lines: &[Line]) -> Result<(), Refusal> {
+    pub(crate) async fn check_skus(&self, lines: &[Line]) -> Result<(), Refusal> {
         let Some(limit) = &self.skus else {
             return Ok(());
         };

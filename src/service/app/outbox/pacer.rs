@@ -53,7 +53,7 @@ pub(super) enum Allowance {
 
 /// A request in flight.
 #[derive(Debug)]
-pub struct Ticket {
+pub(crate) struct Ticket {
     sent_at: Instant,
     /// The number of requests in flight when it was sent, including itself.
     concurrency: usize,

@@ -30,7 +30,7 @@ pub(super) struct Permits {
 }
 
 impl Permits {
-    pub fn pass_on(&mut self) {
+    pub(crate) fn pass_on(&mut self) {
         self.place = None;
         self.room = None;
     }

@@ -18,7 +18,10 @@ struct Finished<T> {
 
 impl<T: Clone> SharedRead<T> {
     /// Returns the result of a read that started after this call. Cancel safe.
-    pub async fn get(&self, read: impl Future<Output = Result<T, Refusal>>) -> Result<T, Refusal> {
+    pub(crate) async fn get(
+        &self,
+        read: impl Future<Output = Result<T, Refusal>>,
+    ) -> Result<T, Refusal> {
         let arrived_at = Instant::now();
         let mut last = self.0.lock().await;
         if let Some(last) = last.as_ref().filter(|last| last.started_at > arrived_at) {

@@ -36,7 +36,7 @@ struct Shard {
 impl App {
     /// Reconciles Redis with the database for the current activities. Always returns `false`: no
     /// work remains.
-    pub async fn reconcile_gates(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn reconcile_gates(&self) -> Result<bool, Refusal> {
         let mut shards: BTreeMap<u8, Shard> = BTreeMap::new();
         let mut ids = HashSet::new();
         for activity in self.store.watched_with_gate().await? {

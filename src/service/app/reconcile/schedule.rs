@@ -56,11 +56,11 @@ impl Interval {
 
 impl LastAudit {
     /// Returns whether the check has completed after the activity's end.
-    pub fn is_final(&self) -> bool {
+    pub(crate) fn is_final(&self) -> bool {
         self.stock.is_over && self.live_orders.is_some()
     }
 
-    pub fn next(&self, current: &Watched, now: Instant) -> Option<Due> {
+    pub(crate) fn next(&self, current: &Watched, now: Instant) -> Option<Due> {
         let age = now - self.started_at;
         // A settled activity is never checked again.
         if current.is_over && !self.stock.is_over {

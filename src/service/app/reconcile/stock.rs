@@ -48,7 +48,7 @@ enum Scan {
 impl App {
     /// Checks the current activities that are due, and settles those that have ended. Always
     /// returns `false`: no work remains.
-    pub async fn check_stocks(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn check_stocks(&self) -> Result<bool, Refusal> {
         let activities = self.store.watched().await?;
         let ids: HashSet<Uuid> = activities.iter().map(|activity| activity.id).collect();
         lock(&self.audits).retain(|id, _| ids.contains(id));

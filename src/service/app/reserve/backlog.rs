@@ -42,7 +42,7 @@ pub(in crate::app) struct Backlog {
 }
 
 impl Backlog {
-    pub fn new(
+    pub(crate) fn new(
         queue: Queue,
         replicas: Arc<ReplicaSet>,
         store: Store,
@@ -72,17 +72,17 @@ impl Backlog {
     }
 
     /// Remembers that the queue has entries.
-    pub fn note_entries(&self) {
+    pub(crate) fn note_entries(&self) {
         self.sightings.fetch_add(1, SeqCst);
     }
 
     /// Returns whether the queue is empty, or its `oldest` order differs from that of the last call.
-    pub fn has_advanced(&self, oldest: Option<OrderId>) -> bool {
+    pub(crate) fn has_advanced(&self, oldest: Option<OrderId>) -> bool {
         std::mem::replace(&mut *lock(&self.oldest), oldest) != oldest || oldest.is_none()
     }
 
     /// Reads the number of entries, and remembers whether there were any.
-    pub async fn depth(&self) -> RedisResult<u64> {
+    pub(crate) async fn depth(&self) -> RedisResult<u64> {
         let sightings = self.sightings.load(SeqCst);
         let depth = self.queue.depth().await?;
         if depth == 0 {
@@ -94,22 +94,22 @@ impl Backlog {
     }
 
     /// Returns whether the queue had entries when this process last saw it.
-    pub fn was_seen(&self) -> bool {
+    pub(crate) fn was_seen(&self) -> bool {
         self.sightings.load(SeqCst) > self.outdated_sightings.load(SeqCst)
     }
 
     /// Returns whether this process or the database knows of a backlog, without calling Redis.
-    pub async fn is_known(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn is_known(&self) -> Result<bool, Refusal> {
         Ok(self.was_seen() || self.record_reads.submit(()).await?)
     }
 
     /// Returns the order's tombstone, if it has one. Concurrent calls share a read.
-    pub async fn tombstone(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+    pub(crate) async fn tombstone(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
         self.tombstone_reads.submit(id).await
     }
 
     /// Returns whether the order's entry has reached the required replicas, if any are required.
-    pub async fn is_replicated(&self, order: &Arc<NewOrder>) -> bool {
+    pub(crate) async fn is_replicated(&self, order: &Arc<NewOrder>) -> bool {
         self.replicas.needs_none()
             || self
                 .replication

@@ -56,7 +56,7 @@ struct Admitter {
 }
 
 impl GateClient {
-    pub fn new(
+    pub(crate) fn new(
         gate: Gate,
         backlog: Option<Arc<Backlog>>,
         method: &'static dyn Admit,
@@ -88,7 +88,7 @@ impl GateClient {
 
     /// Tries to reserve the order's units. Returns `None` while the gate is unavailable, and `Busy`
     /// if this process could not call it in time.
-    pub async fn admit(
+    pub(crate) async fn admit(
         &self,
         order: &Arc<NewOrder>,
         deadline: Instant,
@@ -105,7 +105,7 @@ impl GateClient {
     }
 
     /// Returns whether each order has a reservation, or nothing while the gate is unavailable.
-    pub async fn reservations(&self, orders: &[Arc<NewOrder>]) -> Vec<bool> {
+    pub(crate) async fn reservations(&self, orders: &[Arc<NewOrder>]) -> Vec<bool> {
         self.breaker
             .call(self.gate.are_held(orders))
             .await
@@ -113,7 +113,7 @@ impl GateClient {
     }
 
     /// Returns the unreserved units of a SKU that were too few for `order`, or 0 if they are unknown.
-    pub async fn units_left(&self, order: &NewOrder, sku: &Sku) -> i64 {
+    pub(crate) async fn units_left(&self, order: &NewOrder, sku: &Sku) -> i64 {
         let line = order.lines.iter().find(|line| line.sku == *sku);
         match line.map_or(0, |line| line.quantity - 1) {
             ..=0 => 0,
@@ -128,7 +128,7 @@ impl GateClient {
 
     /// Returns whether accepted orders wait to be booked. While the gate is unavailable, this is
     /// the last known state.
-    pub async fn has_backlog(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn has_backlog(&self) -> Result<bool, Refusal> {
         let Some(backlog) = &self.backlog else {
             return Ok(false);
         };

@@ -97,7 +97,7 @@ impl App {
 
     /// Adds units to an activity that has not ended, once per key and SKU. A negative number
     /// removes available units. Either all SKUs change or none does.
-    pub async fn add_stock(
+    pub(crate) async fn add_stock(
         &self,
         id: Uuid,
         units: &BTreeMap<Sku, i64>,

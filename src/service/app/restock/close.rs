@@ -94,7 +94,7 @@ impl App {
     }
 
     /// Closes one batch of overdue orders, and returns whether more may be due.
-    pub async fn close_due(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn close_due(&self) -> Result<bool, Refusal> {
         let skipped = self.activities_in_backoff();
         let claimed = self.store.claim_due_orders(&skipped, BATCH_SIZE).await?;
         // A full batch can come back short, because unreadable rows are left out.

@@ -15,7 +15,7 @@ use crate::metric;
 use crate::store::{Store, Tickets};
 use crate::strategy::{Applied, Family, Strategy};
 
-pub type BookingLine = Line<Arc<NewOrder>, Order>;
+pub(crate) type BookingLine = Line<Arc<NewOrder>, Order>;
 
 /// Runs the activity's critical section.
 #[derive(Debug)]
@@ -29,13 +29,13 @@ pub(super) struct StockWriter {
 }
 
 impl StockWriter {
-    pub async fn apply(&self, change: &Change<'_>) -> Applied {
+    pub(crate) async fn apply(&self, change: &Change<'_>) -> Applied {
         self.strategy
             .apply(&self.store, &self.activity, change)
             .await
     }
 
-    pub fn start_booking(self: Arc<Self>) -> BookingLine {
+    pub(crate) fn start_booking(self: Arc<Self>) -> BookingLine {
         let lock_turns = LockTurns::default();
         Line::start(self.batch_size(), self.queue_wait, move || {
             let writer = Arc::clone(&self);
@@ -58,7 +58,7 @@ impl StockWriter {
         })
     }
 
-    pub fn start_deducting(self: Arc<Self>) -> Deductions {
+    pub(crate) fn start_deducting(self: Arc<Self>) -> Deductions {
         Batcher::new(
             "payment",
             self.batch_size(),

@@ -31,7 +31,7 @@ pub(in crate::app) struct Caller {
 }
 
 impl Caller {
-    pub fn arriving(queue_wait: Duration, disconnect: Disconnect) -> Self {
+    pub(crate) fn arriving(queue_wait: Duration, disconnect: Disconnect) -> Self {
         let arrived = Instant::now();
         Self {
             arrived,
@@ -42,7 +42,7 @@ impl Caller {
     }
 
     /// Completes at the deadline, or earlier if the caller has gone.
-    pub async fn gives_up(&self) {
+    pub(crate) async fn gives_up(&self) {
         sleep_until(self.arrived + HALF_CLOSE_TIME).await;
         let mut closed = (self.disconnect)();
         let is_closed = futures::poll!(&mut closed).is_ready();
@@ -54,7 +54,7 @@ impl Caller {
     }
 
     /// Runs a step that has no effect. If the caller gives up first, it is cancelled with `Busy`.
-    pub async fn wait_for<T>(
+    pub(crate) async fn wait_for<T>(
         &self,
         step: impl Future<Output = Result<T, Refusal>> + Unpin,
     ) -> Result<T, Refusal> {
@@ -66,7 +66,7 @@ impl Caller {
     }
 
     /// Waits for a step that may have an effect, and that continues in a task of its own.
-    pub async fn wait_for_outcome<T>(
+    pub(crate) async fn wait_for_outcome<T>(
         &self,
         step: impl Future<Output = Result<T, Refusal>> + Unpin,
     ) -> Result<T, Refusal> {

@@ -25,7 +25,7 @@ const UNBATCHED_WORKERS: usize = 16;
 
 /// The purchases `T` of one process that contend for the same stock. Booking one yields an `R`.
 #[derive(Debug)]
-pub struct Line<T, R> {
+pub(crate) struct Line<T, R> {
     head: Arc<Semaphore>,
     waiters: Mutex<Waiters>,
     batcher: Batcher<Entry<T>, Option<R>>,
@@ -35,7 +35,7 @@ pub struct Line<T, R> {
 
 /// An item of a batch.
 #[derive(Debug, Clone)]
-pub struct Entry<T> {
+pub(crate) struct Entry<T> {
     pub purchase: T,
     pub ticket: Ticket,
 }
@@ -64,7 +64,7 @@ struct Waiter<'a, T, R> {
 
 /// A place at the head. Dropping it passes it to the next purchase.
 #[derive(Debug)]
-pub struct Place<T, R> {
+pub(crate) struct Place<T, R> {
     _line: Arc<Line<T, R>>,
     _permit: OwnedSemaphorePermit,
 }
@@ -72,12 +72,12 @@ pub struct Place<T, R> {
 /// The turns of a line whose batches need a distributed lock. They take none at the pool, because nobody may hold a
 /// connection while waiting for that lock.
 #[derive(Debug, Clone, Default)]
-pub struct LockTurns(Arc<RwLock<()>>);
+pub(crate) struct LockTurns(Arc<RwLock<()>>);
 
 impl LockTurns {
     /// Returns what the next batch holds until it ends. At a busy pool, the batch before it keeps the lock for long,
     /// so this waits for that one. A batch that was formed earlier would be small, and partly expire.
-    pub async fn next(self, is_pool_busy: bool) -> OwnedRwLockReadGuard<()> {
+    pub(crate) async fn next(self, is_pool_busy: bool) -> OwnedRwLockReadGuard<()> {
         if is_pool_busy {
             drop(self.0.write().await);
         }
@@ -86,7 +86,7 @@ impl LockTurns {
 }
 
 /// Returns how many transactions of one line run concurrently.
-pub fn workers(batch_size: usize) -> usize {
+pub(crate) fn workers(batch_size: usize) -> usize {
     if batch_size > 1 {
         BATCHED_WORKERS
     } else {
@@ -96,7 +96,7 @@ pub fn workers(batch_size: usize) -> usize {
 
 impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
     /// Starts the line's workers. `wait_for_turn` returns the function that books the next batch.
-    pub fn start<W, C, F>(
+    pub(crate) fn start<W, C, F>(
         batch_size: usize,
         wait_max: Duration,
         wait_for_turn: impl Fn() -> W + Clone + Send + 'static,
@@ -120,7 +120,10 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
 
     /// Waits for a place at the head. Returns `Busy` if the line takes no newcomer, or once a purchase that
     /// `arrived` then has waited too long. Cancel safe.
-    pub async fn reach_head(self: Arc<Self>, arrived: Instant) -> Result<Place<T, R>, Refusal> {
+    pub(crate) async fn reach_head(
+        self: Arc<Self>,
+        arrived: Instant,
+    ) -> Result<Place<T, R>, Refusal> {
         let permit = match Arc::clone(&self.head).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_full) => {
@@ -141,7 +144,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
 
     /// Books a purchase in the next batch, or returns `Busy` unless its transaction begins by `deadline`.
     /// `None` means that the transaction left it out for another reason.
-    pub async fn book(&self, purchase: T, deadline: Instant) -> Result<Option<R>, Refusal> {
+    pub(crate) async fn book(&self, purchase: T, deadline: Instant) -> Result<Option<R>, Refusal> {
         let ticket = Ticket::new(deadline);
         let entry = Entry {
             purchase,
@@ -169,7 +172,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
 
     /// Returns how long a purchase beyond its sale's concurrency limit should wait for room: as long as the shortest
     /// `Retry-After`, if the wait in this line or the time until the sell-out is shorter than that.
-    pub fn patience(&self, sells_out_in: Duration) -> Option<Duration> {
+    pub(crate) fn patience(&self, sells_out_in: Duration) -> Option<Duration> {
         (lock(&self.waiters).wait().min(sells_out_in) < RETRY_MIN).then_some(RETRY_MIN)
     }
 
@@ -178,7 +181,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
     ///
     /// The wait for the sell-out counts from when the purchase `arrived`, or those that expired in line would be the
     /// last to receive `sold-out`. Their turns count from now, so that they do not all return together.
-    pub fn schedule_retry(
+    pub(crate) fn schedule_retry(
         &self,
         arrived: Instant,
         outlook: impl FnOnce(f64) -> Outlook,

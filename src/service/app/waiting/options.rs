@@ -8,7 +8,7 @@ const WAIT_MAX_MS: u64 = WAIT_MAX.as_millis() as u64;
 
 /// The options of sync and async booking.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub struct QueueOptions {
+pub(crate) struct QueueOptions {
     /// How long a purchase may wait for its turn before it receives 503, from 100 to 5000. Set it at
     /// least 2000 below your callers' timeout.
     #[arg(help_heading = "Overload", long, env = "FLASHLOCK_QUEUE_WAIT_MS")]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The bounds of `Retry-After`.
-pub const RETRY_MIN: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(30);
 /// A stall can end at any moment, so its buyers stay away no longer than this. The retries that are due at the
 /// sell-out are spread over the same time.
@@ -37,13 +37,13 @@ struct Bookings {
 }
 
 /// What ends the sale for a refused buyer.
-pub struct Outlook {
+pub(crate) struct Outlook {
     pub sells_out_in: Duration,
     pub closes_in: Duration,
 }
 
 impl RetrySchedule {
-    pub fn begin_overload(&mut self, now: Instant) {
+    pub(crate) fn begin_overload(&mut self, now: Instant) {
         match self.current(now) {
             Some(overload) => overload.ended = None,
             None => {
@@ -57,13 +57,13 @@ impl RetrySchedule {
         }
     }
 
-    pub fn end_overload(&mut self, now: Instant) {
+    pub(crate) fn end_overload(&mut self, now: Instant) {
         if let Some(overload) = &mut self.0 {
             overload.ended = Some(now);
         }
     }
 
-    pub fn record_booking(&mut self, now: Instant) {
+    pub(crate) fn record_booking(&mut self, now: Instant) {
         if let Some(overload) = self.current(now) {
             let bookings = overload.bookings.get_or_insert(Bookings {
                 first: now,
@@ -77,7 +77,7 @@ impl RetrySchedule {
 
     /// Returns how long a refused buyer should stay away: until the buyers who were refused earlier
     /// have had their turn, or until the sell-out gives everyone a final response.
-    pub fn schedule(
+    pub(crate) fn schedule(
         &mut self,
         now: Instant,
         outlook: impl FnOnce(f64) -> Outlook,

@@ -13,7 +13,7 @@ pub(super) struct Progress(Arc<Flags>);
 /// What a connection waits for while no handler runs. A new one waits for headers.
 #[derive(Clone, Copy, PartialEq, Eq, strum::FromRepr)]
 #[repr(u8)]
-pub enum Phase {
+pub(crate) enum Phase {
     Headers,
     Body,
     /// The client does not read its response.

@@ -61,7 +61,7 @@ enum Shape {
 
 impl BookingBatch<'_> {
     /// Returns one entry per purchase, given the rows that the batch's statement returned.
-    pub fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Option<Order>>, Refusal> {
+    pub(crate) fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Option<Order>>, Refusal> {
         let Some(row) = rows.first() else {
             return Ok(keep_inserted(self.orders, &HashSet::new()));
         };
@@ -72,7 +72,7 @@ impl BookingBatch<'_> {
     }
 
     /// Returns the statement that writes orders and events, and leaves the stock to the caller.
-    pub fn insert_statement(&self) -> Statement {
+    pub(crate) fn insert_statement(&self) -> Statement {
         fn sql(shape: Shape) -> String {
             format!(
                 "{} SELECT {BOOKED_IDS} AS booked_ids",
@@ -91,7 +91,7 @@ impl BookingBatch<'_> {
     }
 
     /// Returns the statement that writes orders, events and stock.
-    pub fn statement(
+    pub(crate) fn statement(
         &self,
         write: StockWrite,
         commit: Commit,

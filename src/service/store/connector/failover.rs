@@ -30,7 +30,7 @@ struct Surveyor {
 
 impl Connector {
     /// Returns the servers as they were last seen, if the URL has several hosts and a primary.
-    pub(crate) fn layout(&self) -> Option<Layout> {
+    pub fn layout(&self) -> Option<Layout> {
         self.election().layout()
     }
 

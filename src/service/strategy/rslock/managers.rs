@@ -35,7 +35,7 @@ struct Probe {
 }
 
 impl Managers {
-    pub fn new(nodes: Vec<ConnectionInfo>) -> Self {
+    pub(crate) fn new(nodes: Vec<ConnectionInfo>) -> Self {
         Self {
             current: Mutex::new(manager_of(&nodes)),
             nodes,
@@ -43,18 +43,18 @@ impl Managers {
         }
     }
 
-    pub fn current(&self) -> LockManager {
+    pub(crate) fn current(&self) -> LockManager {
         let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         current.clone()
     }
 
     /// Returns a manager that will open connections of its own.
-    pub fn fresh(&self) -> LockManager {
+    pub(crate) fn fresh(&self) -> LockManager {
         manager_of(&self.nodes)
     }
 
     /// Starts to check, after a call has timed out, whether new connections work better.
-    pub fn start_check(self: &Arc<Self>) {
+    pub(crate) fn start_check(self: &Arc<Self>) {
         let Ok(permit) = Arc::clone(&self.checks).try_acquire_owned() else {
             return;
         };

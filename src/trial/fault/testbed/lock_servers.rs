@@ -57,7 +57,7 @@ impl FaultTestbed {
     }
 
     /// Describes how many lock servers have exited.
-    pub fn dead(&self) -> String {
+    pub(crate) fn dead(&self) -> String {
         let dead = self
             .lock_servers
             .iter()
@@ -67,7 +67,7 @@ impl FaultTestbed {
     }
 
     /// Fails unless the victim's request took effect by creating a lock, a reservation or an order.
-    pub async fn check_done(&self) -> Result<(), LabError> {
+    pub(crate) async fn check_done(&self) -> Result<(), LabError> {
         let order = "SELECT id FROM orders WHERE activity_id = $1 AND user_id = 'victim'";
         match (self.holder().await? + &self.ask(order).await?).trim() {
             "" => Err(std::io::Error::other("the victim's request had no effect").into()),
@@ -76,7 +76,7 @@ impl FaultTestbed {
     }
 
     /// Queries the servers for a string that identifies the lock's current holder.
-    pub async fn holder(&self) -> Result<String, LabError> {
+    pub(crate) async fn holder(&self) -> Result<String, LabError> {
         if self.lock_servers.is_empty() {
             return self
                 .ask("SELECT CONCAT(owner, '') FROM lock_lease WHERE name = $1 AND owner <> ''")
@@ -114,7 +114,7 @@ impl FaultTestbed {
     }
 
     /// Deletes the holder's ZooKeeper node, if there is one.
-    pub async fn delete_holder(&self) -> Result<(), LabError> {
+    pub(crate) async fn delete_holder(&self) -> Result<(), LabError> {
         let Some(zookeeper) = &self.zookeeper else {
             return Ok(());
         };
@@ -125,7 +125,7 @@ impl FaultTestbed {
     }
 
     /// Waits until ZooKeeper has a leader and returns its index in `lock_servers`.
-    pub async fn leader(&self) -> usize {
+    pub(crate) async fn leader(&self) -> usize {
         loop {
             let facts = join_all(self.lock_servers.iter().map(Node::facts)).await;
             if let Some(leader) = facts
@@ -148,7 +148,7 @@ impl FaultTestbed {
     }
 
     /// Describes how many minutes the lock servers' clocks are ahead of the local clock.
-    pub async fn clocks(&self) -> Result<String, LabError> {
+    pub(crate) async fn clocks(&self) -> Result<String, LabError> {
         let unix_s = if let Some(zookeeper) = &self.zookeeper {
             // ZooKeeper reveals its clock in the modification time of a node.
             let written = zookeeper
@@ -176,7 +176,7 @@ impl FaultTestbed {
     }
 
     /// Describes how many minutes the victim's clock is ahead, according to its `Date` header.
-    pub async fn victim_clock(&self) -> Result<String, LabError> {
+    pub(crate) async fn victim_clock(&self) -> Result<String, LabError> {
         let query = r#"date +%s -d "$(curl -si http://$IP:$SERVICE_PORT/healthz |
             tr -d '\r' | sed -n 's/^date: //p')""#;
         Ok(format!(
@@ -186,7 +186,7 @@ impl FaultTestbed {
     }
 
     /// Advances the wall clocks of `nodes` by one minute.
-    pub async fn step_clocks(&self, nodes: &[Node]) -> Result<(), LabError> {
+    pub(crate) async fn step_clocks(&self, nodes: &[Node]) -> Result<(), LabError> {
         let step = "echo $(($(cat ahead_s || echo 0) + 60)) >ahead_s";
         try_join_all(nodes.iter().map(|node| node.sh(step))).await?;
         Ok(())

@@ -28,7 +28,7 @@ use crate::services::{Purchase, Services};
 const BUYERS_PER_S: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A buyer gives up after this time, which exceeds every acceptable outage.
-pub const PATIENCE: Duration = Duration::from_secs(45);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(45);
 
 /// The wall clock may gain or lose this much during a sale, as it does while NTP corrects it.
 const CLOCK_ERROR_MAX: Duration = Duration::from_secs(1);

@@ -26,7 +26,7 @@ pub(super) struct SpikeWatch<'a> {
 }
 
 impl<'a> SpikeWatch<'a> {
-    pub fn new(accepted: &'a AtomicU64) -> Self {
+    pub(crate) fn new(accepted: &'a AtomicU64) -> Self {
         Self {
             accepted,
             last_count: accepted.load(Ordering::Relaxed),
@@ -36,7 +36,7 @@ impl<'a> SpikeWatch<'a> {
     }
 
     /// Waits until there is no spike, or until [`PAUSE_MAX`] is used up.
-    pub async fn pause(&mut self) {
+    pub(crate) async fn pause(&mut self) {
         while self.should_pause(Instant::now()) {
             let started = Instant::now();
             sleep(INTERVAL).await;

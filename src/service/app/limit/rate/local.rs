@@ -24,7 +24,7 @@ struct Bucket {
 }
 
 impl LocalBuckets {
-    pub fn new(rate: Rate) -> Self {
+    pub(crate) fn new(rate: Rate) -> Self {
         Self {
             rate,
             buckets: HashMap::new(),
@@ -33,7 +33,7 @@ impl LocalBuckets {
     }
 
     /// Takes one token from each of the named buckets, or from none.
-    pub fn take(&mut self, names: &[&str], now: Instant) -> Decision {
+    pub(crate) fn take(&mut self, names: &[&str], now: Instant) -> Decision {
         if self.buckets.len() >= EVICTION_THRESHOLD.max(2 * self.len_after_eviction) {
             let rate = self.rate;
             self.buckets

@@ -37,7 +37,7 @@ pub(super) struct Client {
 }
 
 impl SharedBuckets {
-    pub fn new(client: Arc<Client>, activity: &str, limit: &str, rate: Rate) -> Self {
+    pub(crate) fn new(client: Arc<Client>, activity: &str, limit: &str, rate: Rate) -> Self {
         Self {
             key_prefix: format!("flashlock:{{{activity}}}:rate:{limit}:"),
             requests: Batcher::new("rate_limit", BATCH_SIZE, WORKERS, move |requests| {
@@ -48,7 +48,7 @@ impl SharedBuckets {
 
     /// Takes one token from each of the named buckets, or from none. Returns `None` while Redis is
     /// unavailable or cannot keep up.
-    pub async fn take(&self, names: &[&str]) -> Option<Decision> {
+    pub(crate) async fn take(&self, names: &[&str]) -> Option<Decision> {
         let keys = names
             .iter()
             .map(|name| format!("{}{name}", self.key_prefix));
@@ -61,7 +61,7 @@ impl SharedBuckets {
 }
 
 impl Client {
-    pub fn new(redis: Redis) -> Arc<Self> {
+    pub(crate) fn new(redis: Redis) -> Arc<Self> {
         Arc::new(Self {
             redis,
             has_failed: AtomicBool::new(false),

@@ -19,19 +19,19 @@ use crate::app::waiting::line::{Entry, Line, LockTurns};
 use crate::domain::error::Refusal;
 use crate::store::{Places, Tickets, Workload};
 
-pub const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// The longest wait for a row lock or a write permit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Strategy {
+pub(crate) enum Strategy {
     Database,
     Gate,
     Lock,
 }
 
 #[derive(Debug, Clone)]
-pub struct Setup {
+pub(crate) struct Setup {
     pub sales: usize,
     /// The rows of this many of the sales stay locked.
     pub blocked: usize,
@@ -47,7 +47,7 @@ pub struct Setup {
 }
 
 #[derive(Clone)]
-pub struct Database {
+pub(crate) struct Database {
     setup: Arc<Setup>,
     places: Places,
     started: Instant,
@@ -61,7 +61,7 @@ struct Rows {
     buyers: Mutex<HashSet<usize>>,
 }
 
-pub struct Sale {
+pub(crate) struct Sale {
     pub line: Arc<Line<usize, ()>>,
     database: Database,
     rows: Arc<Rows>,
@@ -72,14 +72,14 @@ pub struct Sale {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Response {
+pub(crate) enum Response {
     Booked,
     SoldOut,
     Refused,
 }
 
 impl Setup {
-    pub fn start(&self) -> Vec<Arc<Sale>> {
+    pub(crate) fn start(&self) -> Vec<Arc<Sale>> {
         let database = Database {
             setup: Arc::new(self.clone()),
             places: Places::new(self.pool),
@@ -227,7 +227,7 @@ impl Sale {
         }
     }
 
-    pub fn sold(&self) -> usize {
+    pub(crate) fn sold(&self) -> usize {
         lock(&self.rows.buyers).len()
     }
 
@@ -236,7 +236,7 @@ impl Sale {
         SECOND.mul_f64((setup.stock - self.sold()) as f64 / setup.capacity())
     }
 
-    pub async fn buy(&self, buyer: usize) -> Response {
+    pub(crate) async fn buy(&self, buyer: usize) -> Response {
         match self.try_to_buy(buyer).await {
             Ok(Some(())) => Response::Booked,
             Ok(None) => Response::SoldOut,
@@ -272,7 +272,7 @@ impl Sale {
     }
 
     /// A payment reads its order, and then writes.
-    pub async fn pay(&self) -> Result<(), Refusal> {
+    pub(crate) async fn pay(&self) -> Result<(), Refusal> {
         self.database.statement().await?;
         let _permit = self
             .database
