@@ -255,7 +255,7 @@ mod tests {
             assert_eq!(
                 published,
                 cells_that_hold(strategy),
-                "update src/domain/strategy/evidence.txt"
+                "update src/service/domain/strategy/evidence.txt"
             );
         }
     }
