@@ -295,7 +295,7 @@ impl Run {
             Subject::Library { label, .. } => class_of(&LibraryFacts::section_name(label)),
             _ => row.servers().first().and_then(|server| class_of(server)),
         };
-        let database = match row.trial.conditions.database {
+        let database = match row.database().family() {
             // The service opens SQLite with `synchronous = FULL`.
             DatabaseKind::Sqlite => "fsync",
             database => class_of(&database.to_string()).unwrap_or("unknown"),
