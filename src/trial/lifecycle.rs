@@ -110,13 +110,6 @@ impl Scenario {
         }
     }
 
-    /// Writes a journal which records that the scenario could not be run.
-    pub fn give_up(&self, error: &LabError) -> io::Result<()> {
-        let record = self.begin();
-        record_failure(&record.journal, error);
-        record.write(&self.file)
-    }
-
     fn begin(&self) -> Record {
         let record = Record::new(self.trial.clone());
         if let Some(prediction) = self.prediction.clone() {

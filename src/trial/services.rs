@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flashlock_lab::{LabError, Node};
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -350,11 +350,6 @@ impl Services {
             is_done: result.is_ok(),
         };
         sale.journal.add("buyer", EventKind::Change(change));
-    }
-
-    /// Stops all service processes, so that the final state can be read.
-    pub async fn stop(&self) {
-        join_all(self.services.iter().map(|node| node.process.stop())).await;
     }
 
     /// Restarts the service processes that have exited.
