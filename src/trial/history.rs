@@ -1,6 +1,6 @@
 //! The history of a trial, with the queries that metrics and checks share.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use crate::journal::Answer::{self, Booked, Replayed, SoldOut};
@@ -362,7 +362,8 @@ impl<'a> History<'a> {
     /// Purchases rejected as sold out or duplicate are omitted. Other unconfirmed purchases have
     /// infinite latency.
     pub fn waits(&self) -> Vec<f64> {
-        let mut waits: HashMap<(&str, u8), f64> = HashMap::new();
+        // The order is fixed, so that sums of the waits have the same last digits in every report.
+        let mut waits: BTreeMap<(&str, u8), f64> = BTreeMap::new();
         for (at, call) in self.calls_in(Phase::Selling) {
             let wait = waits.entry((&call.user, call.key)).or_insert(f64::INFINITY);
             match call.answer {
