@@ -14,9 +14,9 @@ use flashlock_service::domain::activity::UserId;
 use flashlock_service::domain::order::OrderId;
 use flashlock_service::store::{Connector, Store};
 use flashlock_trial::check::CHECKS;
+use flashlock_trial::definition::Trial;
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{Answer, Call, Event, EventKind};
-use flashlock_trial::plan::Trial;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 

@@ -25,7 +25,7 @@ use flashlock_document::text::{Language, Text, text};
 use flashlock_document::{Outcome, format_number};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::Server;
-use flashlock_trial::plan::Transactions;
+use flashlock_trial::definition::Transactions;
 use flashlock_trial::queueing::ARRIVALS_S;
 use serde::Serialize;
 use strum::IntoEnumIterator;

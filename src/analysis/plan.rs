@@ -12,7 +12,7 @@ use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Feature, StrategyKind};
-use flashlock_trial::plan::{Arrivals, Design, Parameter, RunConditions, Target};
+use flashlock_trial::definition::{Arrivals, Design, Parameter, RunConditions, Target};
 use serde::{Deserialize, Serialize, Serializer};
 use strum::IntoEnumIterator;
 

@@ -12,7 +12,7 @@ use flashlock_document::text::Language;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_platform::files::file_error;
 use flashlock_service::domain::strategy::{Server, StrategyKind};
-use flashlock_trial::plan::{RunConditions, Transactions};
+use flashlock_trial::definition::{RunConditions, Transactions};
 use flashlock_trial::queueing::{ARRIVALS_S, Demand, PROMPT_S};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use strum::IntoEnumIterator;

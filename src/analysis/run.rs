@@ -48,11 +48,11 @@ use flashlock_service::domain::activity::{Booking, Guard};
 pub(crate) use flashlock_trial::DURABILITY_FIELD;
 use flashlock_trial::STAND_IN_FIELD;
 use flashlock_trial::check::Verdict;
+use flashlock_trial::definition::{Design, Subject, Workload};
 use flashlock_trial::fault::FaultPlan;
 use flashlock_trial::metric;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
-use flashlock_trial::plan::{Design, Subject, Workload};
 use flashlock_trial::run_directory::{FAILED_SECTION, LibraryFacts};
 
 pub(crate) use self::condition::Condition;

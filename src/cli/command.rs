@@ -191,7 +191,7 @@ enum Command {
         #[arg(required_unless_present = "target", conflicts_with = "target")]
         dir: Option<PathBuf>,
         #[command(flatten)]
-        target: flashlock_trial::plan::TargetOptions,
+        target: flashlock_trial::definition::TargetOptions,
         /// The id of the activity to check
         #[arg(long, value_name = "ID", requires = "target")]
         activity: Option<uuid::Uuid>,

@@ -15,7 +15,7 @@ use flashlock_analysis::plan::{NO_DESIGNS, Named, Plan, PlanFile, Profile, Serve
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
-use flashlock_trial::plan::{
+use flashlock_trial::definition::{
     Arrivals, CROSS_ZONE_RTT_MS, Design, Parameter, RunConditions, TargetOptions,
 };
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;

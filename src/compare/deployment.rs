@@ -11,9 +11,9 @@ use flashlock_lab::server::{DatabaseKind, ServerKind};
 use flashlock_lab::{Lab, LabError, Node, Variable};
 use flashlock_service::domain::strategy;
 use flashlock_trial::buyers::Buyers;
+use flashlock_trial::definition::{Parameter, Transactions, Trial, kinds_of, servers_of};
 use flashlock_trial::final_state::execute;
 use flashlock_trial::journal::{Journal, now};
-use flashlock_trial::plan::{Parameter, Transactions, Trial, kinds_of, servers_of};
 use flashlock_trial::record::Record;
 use flashlock_trial::run_directory::{
     BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe, section_of,

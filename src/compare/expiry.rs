@@ -2,7 +2,7 @@
 
 use flashlock_lab::LabError;
 use flashlock_trial::buyers::Buyers;
-use flashlock_trial::plan::{Conditions, Load, Trial, Workload};
+use flashlock_trial::definition::{Conditions, Load, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::testbed::Testbed;
 

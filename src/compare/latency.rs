@@ -1,8 +1,8 @@
 //! Finds a configuration's capacity with a ramp, then measures latency at a fraction of it.
 
 use flashlock_lab::LabError;
+use flashlock_trial::definition::{Arrivals, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::metrics::{self, TYPICAL_LOAD_PERCENT};
-use flashlock_trial::plan::{Arrivals, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::suspension::repeat_if_suspended;
 

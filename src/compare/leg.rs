@@ -7,7 +7,7 @@ use flashlock_analysis::run::Row;
 use flashlock_document::progress::Progress;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::LabError;
-use flashlock_trial::plan::{Load, Trial, UNLIMITED_STOCK};
+use flashlock_trial::definition::{Load, Trial, UNLIMITED_STOCK};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

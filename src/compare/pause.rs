@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use flashlock_lab::{LabError, Node};
 use flashlock_trial::buyers::Buyers;
+use flashlock_trial::definition::{Load, Trial, Workload};
 use flashlock_trial::fault::PAUSE_UNDER_LOAD;
 use flashlock_trial::journal::{Cell, Event, EventKind, Journal, now};
 use flashlock_trial::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
-use flashlock_trial::plan::{Load, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::SALE_MAX;
 use flashlock_trial::testbed::Testbed;

@@ -3,9 +3,9 @@
 //! The first block also counts the database's statements per winner and per loser.
 
 use flashlock_lab::LabError;
+use flashlock_trial::definition::Trial;
 use flashlock_trial::journal::{EventKind, Phase};
 use flashlock_trial::metrics::refusal::{LOSER_STATEMENTS, WINNER_STATEMENTS};
-use flashlock_trial::plan::Trial;
 use flashlock_trial::record::Record;
 use flashlock_trial::services::count_own_cpu;
 use flashlock_trial::statements;

@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use flashlock_lab::LabError;
+use flashlock_trial::definition::{Load, Trial, Workload};
 use flashlock_trial::metrics::{self, SATURATION_GAIN_MIN};
-use flashlock_trial::plan::{Load, Trial, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::{open_files, stats};
 

@@ -20,9 +20,9 @@ use std::time::Duration;
 
 use flashlock_analysis::plan::{Plan, Profile};
 use flashlock_lab::server::DatabaseKind;
+use flashlock_trial::definition::{CONTROL, CROSS_ZONE_RTT_MS, Parameter, RunConditions, Trial};
 use flashlock_trial::fault::catalogue::outage;
 use flashlock_trial::fault::{Cell, FaultPlan};
-use flashlock_trial::plan::{CONTROL, CROSS_ZONE_RTT_MS, Parameter, RunConditions, Trial};
 use flashlock_trial::stats::{RANKED_BLOCKS_MIN, bonferroni};
 use rand::SeedableRng;
 use rand::rngs::StdRng;

@@ -4,9 +4,9 @@ use flashlock_analysis::plan::{Plan, Servers};
 use flashlock_lab::LabError;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Parameter, Target};
 use flashlock_trial::installed::Selection;
 use flashlock_trial::open_files;
-use flashlock_trial::plan::{Parameter, Target};
 use flashlock_trial::remote::Remote;
 
 use super::arguments::{retain_default_ordinary, validate};

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flashlock_lab::{LabError, Node};
+use flashlock_trial::definition::{Conditions, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::driver::{Buyer, Driver, Schedule};
 use flashlock_trial::journal::{EventKind, Phase, REST};
-use flashlock_trial::plan::{Conditions, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::{SALE_MAX, Services, count_own_cpu};
 use flashlock_trial::suspension::repeat_if_suspended;

@@ -12,7 +12,7 @@ use flashlock_analysis::run::{self, Run};
 use flashlock_document::progress::Progress;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::LabError;
-use flashlock_trial::plan::Trial;
+use flashlock_trial::definition::Trial;
 use flashlock_trial::record::Record;
 use flashlock_trial::services::Limits;
 use flashlock_trial::statements::Counting;

@@ -6,7 +6,7 @@ use flashlock_analysis::run::{self, THROUGHPUT};
 use flashlock_document::progress::Progress;
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
-use flashlock_trial::plan::Trial;
+use flashlock_trial::definition::Trial;
 
 use super::deployment::{Site, journal_file};
 use super::locks::Applications;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flashlock_document::text::text;
 use flashlock_lab::LabError;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Deduction, Subject, Trial};
+use flashlock_trial::definition::{Deduction, Subject, Trial};
 use flashlock_trial::record::Record;
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 use tokio::time::Instant;

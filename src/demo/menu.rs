@@ -13,10 +13,10 @@ use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::strategy::{Family, StrategyKind};
+use flashlock_trial::definition::servers_of;
 use flashlock_trial::fault::{self, Cell, is_standalone};
 use flashlock_trial::incident::Incident;
 use flashlock_trial::installed::Selection;
-use flashlock_trial::plan::servers_of;
 use serde::{Deserialize, Serialize};
 
 use super::deployment::Deployment;

@@ -10,11 +10,11 @@ use flashlock_service::domain::activity::Guard;
 use futures::future::join;
 use futures::{StreamExt, stream};
 
+use crate::definition::{Arrivals, CONTROL, Front, Trial, Workload};
 use crate::driver::{Accepted, AcceptedOrders, Buyer, Driver, Schedule, poll_accepted};
 use crate::journal::{Answer, Change, EventKind, Phase, now};
 use crate::open_files;
 use crate::ordinary::FLAG_LIFETIME;
-use crate::plan::{Arrivals, CONTROL, Front, Trial, Workload};
 use crate::services::{Counters, SALE_MAX, Sale, Services};
 
 /// The most purchases in flight in an open loop. More would measure the machine's limits instead of
@@ -331,7 +331,7 @@ fn elapsed(since: u64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Configuration, Load, Subject};
+    use crate::definition::{Configuration, Load, Subject};
     use crate::record::Record;
 
     #[test]

@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 use flashlock_document::text::{Text, text};
 use serde::{Deserialize, Serialize};
 
+use crate::definition::Trial;
 use crate::history::History;
 use crate::journal::{Evidence, FIRST_EVENT_LINE};
-use crate::plan::Trial;
 
 /// An invariant and the function that checks it.
 #[derive(Debug)]

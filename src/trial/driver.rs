@@ -20,8 +20,8 @@ use rand::{RngExt, SeedableRng};
 pub(crate) use self::accepted::{Accepted, AcceptedOrders, poll_accepted};
 pub use self::retry::{Backoff, GiveUp, Retry};
 pub(crate) use self::retry::{Retryable, deadline};
+use crate::definition::{Arrivals, Trial};
 use crate::journal::now;
-use crate::plan::{Arrivals, Trial};
 
 /// The duration of one step of a ramp ([`Arrivals::Stairs`]).
 pub(crate) const STAIR: Duration = Duration::from_secs(1);
@@ -173,7 +173,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::plan::Load;
+    use crate::definition::Load;
 
     #[tokio::test(start_paused = true)]
     async fn each_client_of_a_closed_loop_continues_until_it_breaks_or_the_load_stops() {

@@ -33,7 +33,7 @@ use self::strategies::Strategies::{self, Except, Matching, Only, With};
 pub use self::testbed::{FaultTestbed, Setup, Way};
 pub use self::testbed::{Injection, topology};
 use self::workload::Workload;
-use crate::plan::{Configuration, Subject, Variant};
+use crate::definition::{Configuration, Subject, Variant};
 use crate::topology::Topology;
 
 /// The name in journals of the pause that a comparison runs where this matrix cannot.

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
+use crate::definition::Trial;
 use crate::journal::Answer::{self, Booked, Replayed, SoldOut};
 use crate::journal::{
     Call, Cell, Change, Event, EventKind, Evidence, Phase, REST, StockWrite, Suspension,
 };
-use crate::plan::Trial;
 
 /// The history of one trial: an indexed view of its journal.
 #[derive(Debug)]

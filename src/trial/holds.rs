@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use flashlock_service::domain::activity::Guard;
 
+use crate::definition::{Subject, Trial, Variant};
 use crate::history::History;
 use crate::journal::{Event, LockStep, Step};
 use crate::metric::Part::Mean;
 use crate::metric::{self, Metric, row};
-use crate::plan::{Subject, Trial, Variant};
 
 /// The metrics that are computed from lock events.
 pub(crate) const HOLDS: &[Metric] = &[
@@ -207,8 +207,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::definition::Configuration;
     use crate::journal::EventKind;
-    use crate::plan::Configuration;
 
     fn hold() -> impl Strategy<Value = Hold> {
         (0..40_u64, 0..5_u64, 0..10_u64, prop::option::of(0..20_i64)).prop_map(

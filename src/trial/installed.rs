@@ -16,7 +16,7 @@ use flashlock_platform::print_notice;
 use flashlock_service::domain::strategy::StrategyKind;
 use strum::IntoEnumIterator;
 
-use crate::plan::servers_of;
+use crate::definition::servers_of;
 use crate::run_directory::{
     Environment, FAILED_SECTION, OUTDATED_SECTION, SKIPPED_SECTION, STAND_IN_FIELD,
 };

@@ -18,7 +18,7 @@ use flashlock_platform::json_lines::JsonLines;
 pub use flashlock_service::strategy::locked::record::{LockStep, Step};
 use serde::{Deserialize, Serialize};
 
-use crate::plan::Trial;
+use crate::definition::Trial;
 
 type Text = Cow<'static, str>;
 

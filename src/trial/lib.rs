@@ -22,6 +22,7 @@
 
 pub mod buyers;
 pub mod check;
+pub mod definition;
 pub mod driver;
 pub mod explain;
 pub mod fault;
@@ -33,7 +34,6 @@ pub mod incident;
 pub mod journal;
 pub mod metrics;
 pub mod ordinary;
-pub mod plan;
 pub mod services;
 pub mod stats;
 

@@ -12,8 +12,8 @@ use std::{io, slice};
 use flashlock_lab::{LabError, READY_TIMEOUT};
 use tokio::time::timeout;
 
+use crate::definition::Trial;
 use crate::journal::{Cell, Event, EventKind, Journal, Suspension, now};
-use crate::plan::Trial;
 use crate::record::Record;
 use crate::suspension::Watch;
 use crate::testbed::Testbed;

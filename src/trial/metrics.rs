@@ -15,6 +15,7 @@ pub use self::checkout::CHECKOUT;
 pub use self::cost::COST;
 pub use self::flow::FLOW;
 pub use self::own_sale::OWN_SALE;
+use crate::definition::Arrivals;
 use crate::driver::{STAIR, rate_at};
 use crate::history::History;
 use crate::holds::HOLDS;
@@ -24,7 +25,6 @@ use crate::journal::{Call, Event, EventKind, Phase};
 use crate::metric::Part::{Count, Mean, Quantile};
 pub(crate) use crate::metric::row;
 pub use crate::metric::{self, Metric, Part};
-use crate::plan::Arrivals;
 use crate::stats;
 
 /// The fraction of capacity at which latency is measured: busy, but not saturated.
@@ -324,7 +324,7 @@ pub fn capacity(history: &History) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Load, Trial, Workload};
+    use crate::definition::{Load, Trial, Workload};
 
     /// Builds a history from rows of user, scheduled time, response time and outcome. Times are in
     /// milliseconds.

@@ -36,7 +36,7 @@ pub use self::library::{LibraryLock, LibraryReports, LibrarySetup, OWNERS};
 pub use self::pool::CONNECTIONS_MAX;
 use self::pool::{Pool, wait_for};
 use self::transaction::{Outcome, Transaction};
-use crate::plan::{Deduction, Design, Front};
+use crate::definition::{Deduction, Design, Front};
 use crate::services::design_of;
 
 /// Two processes together have the 200 request threads of the Java shop.

@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use uuid::Uuid;
 
+use crate::definition::Trial;
 use crate::history::History;
 use crate::journal::{Event, Journal, Suspension};
-use crate::plan::Trial;
 use crate::services::{Sale, marked_id};
 
 pub struct Record {

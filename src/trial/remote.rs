@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 pub use self::state::State;
-use crate::plan::Target;
+use crate::definition::Target;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The service closes a connection that is idle for twice as long, which could race with a request.

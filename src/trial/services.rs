@@ -24,9 +24,9 @@ use self::response::{
 };
 use self::terms::activity_terms;
 pub use self::terms::sku_name;
+use crate::definition::{Design, Subject, Trial};
 use crate::driver::{Accepted, Backoff, GiveUp, Retry, deadline};
 use crate::journal::{Answer, Call, Change, EventKind, Journal, now, then};
-use crate::plan::{Design, Subject, Trial};
 use crate::remote::Remote;
 
 /// The time limit for selling out the stock, and for retrying any one request.

@@ -11,12 +11,12 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::buyers::DUPLICATE_EVERY;
+use crate::definition::Trial;
 use crate::driver::{
     Accepted, AcceptedOrders, Backoff, Buyer, Driver, GiveUp, Retry, Schedule, deadline,
     poll_accepted,
 };
 use crate::journal::{Answer, EventKind, Phase, now};
-use crate::plan::Trial;
 use crate::record::Record;
 use crate::services::{Attempt, Counters, Purchase, SALE_MAX, Services};
 use crate::{open_files, statements};
@@ -171,8 +171,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::definition::{Configuration, Load, Purpose, Subject, Target, Workload};
     use crate::history::History;
-    use crate::plan::{Configuration, Load, Purpose, Subject, Target, Workload};
     use crate::remote::Remote;
 
     /// Sends the double click of one buyer of the spike to `routes`, and returns every outcome.

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use flashlock_platform::files::file_error;
 
+use crate::definition::Trial;
 use crate::history::History;
 use crate::journal::{self, Event};
-use crate::plan::Trial;
 
 /// The content of one journal file.
 pub struct StoredJournal {

@@ -123,8 +123,8 @@ mod tests {
     use futures::future::ready;
 
     use super::*;
+    use crate::definition::Trial;
     use crate::history::History;
-    use crate::plan::Trial;
 
     const TEN_S: Duration = Duration::from_secs(10);
 

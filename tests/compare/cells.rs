@@ -7,8 +7,8 @@ use flashlock_analysis::run;
 use flashlock_document::Outcome;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Conditions, Trial, Workload};
 use flashlock_trial::journal::{Answer, Call, Cell, EventKind, Journal, Phase};
-use flashlock_trial::plan::{Conditions, Trial, Workload};
 use serde_json::Value;
 
 /// Returns the history of a sale of two units in which each user in `sold` has a confirmed order.

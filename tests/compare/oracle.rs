@@ -1,12 +1,12 @@
 //! Compares each check with a brute-force implementation of its invariant, on random histories.
 
 use flashlock_trial::check::{CHECKS, Verdict};
+use flashlock_trial::definition::Trial;
 use flashlock_trial::history::History;
 use flashlock_trial::journal::Answer::{
     AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
 use flashlock_trial::journal::{Call, Change, Event, EventKind, LockStep, Step, StockWrite};
-use flashlock_trial::plan::Trial;
 use proptest::prelude::*;
 use proptest::sample::select;
 

@@ -4,13 +4,13 @@ mod designs;
 mod holds;
 
 use flashlock_trial::check::{CHECKS, Verdict};
+use flashlock_trial::definition::Trial;
 use flashlock_trial::explain::explain;
 use flashlock_trial::history::History;
 use flashlock_trial::journal::Answer::{
     self, AlreadyBought, Booked, Busy, Open, Replayed, SoldOut, Unexpected,
 };
 use flashlock_trial::journal::{Call, Change, Event, EventKind, LockStep, Step, StockWrite};
-use flashlock_trial::plan::Trial;
 
 fn call(at: u64, user: &str, key: u8, answer: Answer, order: Option<&str>) -> Event {
     let order = order.map(|id| format!("activity.{id}"));

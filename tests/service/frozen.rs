@@ -9,7 +9,7 @@ use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::mysql::MYSQL;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_trial::plan::{Deduction, Design, Front};
+use flashlock_trial::definition::{Deduction, Design, Front};
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::Connection;

@@ -2,7 +2,7 @@
 
 use flashlock_lab::Lab;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_trial::plan::{Deduction, Design, Front};
+use flashlock_trial::definition::{Deduction, Design, Front};
 use futures::future::join_all;
 use serde_json::json;
 

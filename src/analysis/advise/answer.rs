@@ -2,7 +2,7 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
-use flashlock_trial::plan::CROSS_ZONE_RTT_MS;
+use flashlock_trial::definition::CROSS_ZONE_RTT_MS;
 
 use super::candidate::{Candidate, Fit};
 use super::ranking::Ranking;

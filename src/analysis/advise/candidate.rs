@@ -11,11 +11,11 @@ use flashlock_lab::server::Durability;
 use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::Ordering;
 use flashlock_trial::check::Verdict;
+use flashlock_trial::definition::{Complexity, Front, Transactions};
 use flashlock_trial::fault::catalogue::outage::{NODE_FREEZE, NODE_LOSS};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::outage::LONGEST_GAP;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
-use flashlock_trial::plan::{Complexity, Front, Transactions};
 use flashlock_trial::queueing::PROMPT_S;
 
 pub(crate) use self::fit::{Assessment, Fit};

@@ -1,7 +1,7 @@
 //! Chooses the later trials of a comparison, by ranking its results so far as its report will.
 
+use flashlock_trial::definition::Trial;
 use flashlock_trial::metric;
-use flashlock_trial::plan::Trial;
 use flashlock_trial::queueing::{Demand, MAP_RATES, MAP_UNITS};
 
 use super::candidate::{Candidate, Fit};

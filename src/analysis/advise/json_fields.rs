@@ -1,8 +1,8 @@
 //! The fields of `report.json` and `advise --json` that no summary shows: the named recommendations,
 //! their ties, and `redis_in_front`.
 
+use flashlock_trial::definition::Transactions;
 use flashlock_trial::metric;
-use flashlock_trial::plan::Transactions;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 

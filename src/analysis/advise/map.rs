@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use flashlock_service::domain::activity::Booking;
-use flashlock_trial::plan::Transactions;
+use flashlock_trial::definition::Transactions;
 use flashlock_trial::queueing::{Demand, MAP_RATES, MAP_UNITS, Margin, PROMPT_S};
 use serde::Serialize;
 

@@ -4,7 +4,7 @@
 //! the sale and meet the other requirements, take the fewest new servers, and then the simplest.
 
 use flashlock_document::text::{Text, text};
-use flashlock_trial::plan::{Parameter, Transactions};
+use flashlock_trial::definition::{Parameter, Transactions};
 
 use super::candidate::{Assessment, Candidate, Fit};
 use crate::by_id;

@@ -5,7 +5,7 @@ mod published;
 
 use flashlock_lab::server::DatabaseKind;
 use flashlock_trial::check::CHECKS;
-use flashlock_trial::plan::{Deduction, Design, Front};
+use flashlock_trial::definition::{Deduction, Design, Front};
 use serde_json::{Value as Json, json};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use flashlock_trial::plan::{Parameter, Trial};
+use flashlock_trial::definition::{Parameter, Trial};
 use serde::{Deserialize, Serialize};
 use strum::VariantNames;
 

@@ -3,8 +3,8 @@
 use flashlock_document::export::terminal;
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Outcome, Presentation, Summary, Table};
+use flashlock_trial::definition::Transactions;
 use flashlock_trial::metrics::refusal;
-use flashlock_trial::plan::Transactions;
 use flashlock_trial::queueing::Waits;
 use serde_json::{Value as Json, json};
 

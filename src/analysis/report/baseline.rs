@@ -8,9 +8,9 @@ use std::collections::HashSet;
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table, Value};
+use flashlock_trial::definition::{Subject, Workload};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{outage, steady};
-use flashlock_trial::plan::{Subject, Workload};
 use flashlock_trial::stats::{self, LogMean};
 
 use crate::run::{Difference, Row, Run, THROUGHPUT};

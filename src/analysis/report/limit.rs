@@ -3,8 +3,8 @@
 use std::str::FromStr;
 
 use flashlock_platform::print_notice;
+use flashlock_trial::definition::{Purpose, Workload};
 use flashlock_trial::metrics::{self, outage, steady};
-use flashlock_trial::plan::{Purpose, Workload};
 
 use super::baseline::{counterpart, has_other_clients, has_other_rate};
 use crate::run::{Row, Run, TYPICAL_LOAD_PERCENT};

@@ -1,7 +1,7 @@
 //! The conditions under which a run measured its configurations.
 
 use flashlock_document::text::{Text, text};
-use flashlock_trial::plan::{FITTED_RTT_MS, Listing, Parameter};
+use flashlock_trial::definition::{FITTED_RTT_MS, Listing, Parameter};
 
 use super::{Row, Run};
 

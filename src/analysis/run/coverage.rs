@@ -8,8 +8,8 @@ use flashlock_platform::facts::Facts;
 use flashlock_service::domain::activity::Guard;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::SKIPPED_SECTION;
+use flashlock_trial::definition::Workload;
 use flashlock_trial::fault::{self, Cell, Expect, Setup};
-use flashlock_trial::plan::Workload;
 
 use self::planned::planned_scenarios;
 use super::{Origin, Row, Run};

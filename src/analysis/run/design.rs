@@ -4,8 +4,8 @@ use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::Verdict;
+use flashlock_trial::definition::{Configuration, Subject, Trial, Variant};
 use flashlock_trial::metric;
-use flashlock_trial::plan::{Configuration, Subject, Trial, Variant};
 
 use super::{Row, Run};
 

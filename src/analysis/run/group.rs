@@ -1,6 +1,6 @@
 //! Selects the rows of a run by their subject and workload.
 
-use flashlock_trial::plan::{Listing, Purpose, Workload};
+use flashlock_trial::definition::{Listing, Purpose, Workload};
 
 use super::{Condition, Row, Run};
 use crate::plan::Plan;

@@ -3,7 +3,7 @@
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
-use flashlock_trial::plan::{Purpose, Subject, Workload};
+use flashlock_trial::definition::{Purpose, Subject, Workload};
 
 use super::fault::Expectation;
 use super::row::Row;

@@ -1,8 +1,8 @@
 //! The table of locks, and the latency and the outage that belong to a row.
 
 use flashlock_trial::check::Verdict;
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady;
-use flashlock_trial::plan::Workload;
 use flashlock_trial::run_directory::LibraryFacts;
 
 use super::{Row, Run, Standing, THROUGHPUT};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use flashlock_document::Value;
+use flashlock_trial::definition::{Trial, Workload};
 use flashlock_trial::history::History;
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{self, Metric, Part, outage, refusal, slice, steady};
-use flashlock_trial::plan::{Trial, Workload};
 use flashlock_trial::stats;
 
 /// The name of the metric for orders per second under closed-loop load.

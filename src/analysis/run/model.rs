@@ -7,8 +7,8 @@ use std::collections::HashMap;
 
 use flashlock_document::Value;
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Parameter};
 use flashlock_trial::metrics::ROUND_TRIP;
-use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, Parameter};
 use flashlock_trial::stats::{self, SLOPE_SAMPLES_MIN};
 
 use super::{Condition, Group, Row, Run};

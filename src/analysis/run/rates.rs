@@ -1,8 +1,8 @@
 //! The rates of a configuration. The summary prints them, and the map and the advice predict from them.
 
+use flashlock_trial::definition::{Parameter, Transactions};
 use flashlock_trial::metrics::SATURATION_GAIN_MIN;
 use flashlock_trial::ordinary::CONNECTIONS_MAX;
-use flashlock_trial::plan::{Parameter, Transactions};
 use flashlock_trial::stats;
 
 use super::{ACCEPTANCE, Condition, Row, Run};

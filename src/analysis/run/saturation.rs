@@ -2,8 +2,8 @@
 
 use flashlock_document::Value;
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::SATURATION_GAIN_MIN;
-use flashlock_trial::plan::Workload;
 
 use super::{Row, Run};
 

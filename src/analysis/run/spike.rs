@@ -1,6 +1,6 @@
 //! The real sales with which a run checks its model.
 
-use flashlock_trial::plan::{Purpose, Workload};
+use flashlock_trial::definition::{Purpose, Workload};
 
 use super::{Row, Run};
 

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use flashlock_analysis::plan::NamedLock;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::Design;
+use flashlock_trial::definition::Design;
 
 /// Each lock has processes of its own, which all stay up until the end of the run.
 const LOCKS_MAX: usize = 20;

@@ -6,7 +6,7 @@ use flashlock_analysis::plan::{OwnSale, Plan, Servers};
 use flashlock_analysis::requirements::{COUNT_MAX, Requirements};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{DEFAULT_BATCH_MAX, Guard};
-use flashlock_trial::plan::{CROSS_ZONE_RTT_MS, Design, RunConditions};
+use flashlock_trial::definition::{CROSS_ZONE_RTT_MS, Design, RunConditions};
 use flashlock_trial::spike::SALE_LIMIT;
 
 /// Makes `plan` run the sale that `file` describes.

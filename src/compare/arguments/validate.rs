@@ -3,7 +3,7 @@
 use flashlock_analysis::plan::Plan;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::server::DatabaseKind;
-use flashlock_trial::plan::Parameter;
+use flashlock_trial::definition::Parameter;
 
 use super::can_run_ordinary;
 

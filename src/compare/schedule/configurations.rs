@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use flashlock_analysis::plan::Profile;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Feature, Server, StrategyKind};
-use flashlock_trial::plan::{
+use flashlock_trial::definition::{
     Conditions, Configuration, Design, Load, Parameter, Subject, Trial, Variant,
 };
 use strum::IntoEnumIterator;

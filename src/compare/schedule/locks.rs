@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Subject, Trial, UNLIMITED_STOCK, Workload};
+use flashlock_trial::definition::{Subject, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 
 use super::{Planner, shuffled};

@@ -9,12 +9,12 @@ use std::time::Duration;
 use flashlock_analysis::plan::Profile;
 use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::open_files;
-use flashlock_trial::ordinary::FLAG_LIFETIME;
-use flashlock_trial::plan::{
+use flashlock_trial::definition::{
     CROSS_ZONE_RTT_MS, Conditions, FITTED_RTT_MS, Front, Load, Parameter, Transactions, Trial,
     UNLIMITED_STOCK, Workload,
 };
+use flashlock_trial::open_files;
+use flashlock_trial::ordinary::FLAG_LIFETIME;
 use flashlock_trial::stats::{RANKED_BLOCKS_MIN, SLOPE_SAMPLES_MIN};
 
 use super::{Planner, in_leg, shuffled};

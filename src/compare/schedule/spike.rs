@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{
+use flashlock_trial::definition::{
     Arrivals, CROSS_ZONE_RTT_MS, Front, Load, Parameter, Purpose, Trial, Workload,
 };
 use flashlock_trial::queueing::{ARRIVALS_S, Demand};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{
+use flashlock_trial::definition::{
     Arrivals, Design, Parameter, Subject, Trial, UNLIMITED_STOCK, Workload,
 };
 

@@ -1,7 +1,7 @@
 //! The trials that options lead to.
 
 use flashlock_service::domain::activity::Guard;
-use flashlock_trial::plan::Variant;
+use flashlock_trial::definition::Variant;
 
 use strum::IntoEnumIterator;
 

@@ -2,7 +2,9 @@
 
 use flashlock_analysis::plan::{PROCESSES, Profile};
 use flashlock_service::domain::activity::Guard;
-use flashlock_trial::plan::{CONTROL, Load, Parameter, Purpose, Transactions, Trial, Workload};
+use flashlock_trial::definition::{
+    CONTROL, Load, Parameter, Purpose, Transactions, Trial, Workload,
+};
 
 use super::Planner;
 

@@ -5,10 +5,10 @@ use std::collections::{HashMap, HashSet};
 use flashlock_document::text::{Text, text};
 
 use super::{Verdict, Violations};
+use crate::definition::Workload;
 use crate::history::History;
 use crate::holds::{Hold, holds_by_lock, overtaking};
 use crate::journal::{Event, EventKind, LockStep, Step};
-use crate::plan::Workload;
 
 /// The allowance for scheduling delays on a busy machine.
 const SCHEDULING_SLACK_NS: u64 = 1_000_000_000;

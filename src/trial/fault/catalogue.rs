@@ -43,7 +43,7 @@ use super::strategies::Strategies::{self, Except, Matching, Only, With};
 use super::strategies::{ALL_GATES, ALL_LOCKS, IN_DATABASE, RENEWED_LOCKS};
 use super::workload::{Loss, Workload};
 use super::{Cell, Cells, Fault, FaultTestbed, Place, Setup, Way};
-use crate::plan::Variant::{DeductOnPayment, Gate, SharedLimits, SkuLocks};
+use crate::definition::Variant::{DeductOnPayment, Gate, SharedLimits, SkuLocks};
 use crate::topology::Topology;
 
 /// Returns all faults. Related ones are adjacent, and seeded bugs come last.

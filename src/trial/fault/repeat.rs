@@ -11,10 +11,10 @@ use serde_json::Value as Json;
 use super::runner::{Job, run_jobs};
 use super::scenario::CellRunner;
 use super::{Injection, matrix};
+use crate::definition::RunConditions;
 use crate::history::History;
 use crate::journal;
 use crate::lifecycle::FAILURE_PREFIX;
-use crate::plan::RunConditions;
 
 /// Replaces their journals in `dir`, using the run's database and conditions.
 pub fn repeat(dir: &Path) -> LocalBoxFuture<'_, Result<(), LabError>> {

@@ -14,8 +14,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::catalogue::outage;
 use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
+use crate::definition::{RunConditions, Variant, servers_of};
 use crate::installed::Selection;
-use crate::plan::{RunConditions, Variant, servers_of};
 use crate::run_directory::{begin, describe, planned_scenarios};
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.

@@ -16,9 +16,11 @@ use super::catalogue::outage;
 use super::place::PAY;
 use super::workload::{HOLD_MAX, RIVALS, Workload, lease, steady_sale};
 use super::{Cell, Expect, FaultTestbed, Injection, Setup, topology};
+use crate::definition::{
+    self, Conditions, Configuration, Load, RunConditions, Subject, Trial, Variant,
+};
 use crate::journal;
 use crate::lifecycle::{Ending, Experiment, Observation, Scenario};
-use crate::plan::{self, Conditions, Configuration, Load, RunConditions, Subject, Trial, Variant};
 use crate::record::Record;
 use crate::testbed::Testbed;
 
@@ -213,7 +215,10 @@ fn trial(cell: &Cell, database: DatabaseKind) -> Trial {
             },
             cell.variant(),
         ),
-        workload: plan::Workload::Fault(format!("{} at its {}", cell.fault.name, cell.of.at.name)),
+        workload: definition::Workload::Fault(format!(
+            "{} at its {}",
+            cell.fault.name, cell.of.at.name
+        )),
         load: Load {
             skus: if cell.variant() == Some(Variant::SkuLocks) {
                 2

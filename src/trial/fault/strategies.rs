@@ -6,7 +6,7 @@ use flashlock_service::domain::strategy::{Family, Renewal, Spec, StrategyKind};
 use strum::IntoEnumIterator;
 
 use self::Strategies::{Except, Matching, Only, With};
-use crate::plan::Variant;
+use crate::definition::Variant;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Strategies {

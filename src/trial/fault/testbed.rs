@@ -23,9 +23,9 @@ use uuid::Uuid;
 use zookeeper_client::Client;
 
 use super::Fault;
+use crate::definition::{Trial, kinds_of};
 use crate::journal::{EventKind, Journal};
 use crate::lifecycle::{HARNESS, Observation};
-use crate::plan::{Trial, kinds_of};
 use crate::testbed::Testbed;
 use crate::topology::{Layout, Server, Service, Topology};
 

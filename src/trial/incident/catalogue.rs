@@ -13,7 +13,7 @@ use flashlock_service::strategy::Flaw;
 use serde::{Deserialize, Serialize};
 
 use super::metric::Metric;
-use crate::plan::{
+use crate::definition::{
     self, Arrivals, Conditions, Configuration, Subject, Trial, UNLIMITED_STOCK, Workload,
 };
 
@@ -303,7 +303,7 @@ impl Spec {
                 "{incident} {version}{}",
                 handler.unwrap_or_default()
             )),
-            load: plan::Load {
+            load: definition::Load {
                 skus: 1,
                 stock: self.load.stock,
                 crowd: self.load.clients,

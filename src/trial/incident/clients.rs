@@ -7,9 +7,9 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::metric::VISITOR;
+use crate::definition::Trial;
 use crate::driver::{Backoff, Buyer, Driver, GiveUp, Retry, Schedule};
 use crate::journal::{Answer, EventKind, now};
-use crate::plan::Trial;
 use crate::services::{Purchase, SALE_MAX, Sale, Services};
 
 const VISIT_INTERVAL_MS: usize = 100;

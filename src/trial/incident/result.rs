@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::catalogue::{Incident, IncidentPlan, SideEffect, Version};
 use super::metric::Metric;
 use crate::check::{self, Finding, Verdict};
-use crate::plan::Trial;
+use crate::definition::Trial;
 use crate::stored::StoredJournal;
 
 /// The results of one `incident` command, and the content of its `report.json`.

@@ -1,9 +1,9 @@
 //! The metrics of whole-flow trials, in which buyers pay and events are delivered.
 
+use crate::definition::Workload;
 use crate::history::History;
 use crate::metric::Part::{Mean, Quantile};
 use crate::metric::{self, Metric, row};
-use crate::plan::Workload;
 
 pub const FLOW: &[Metric] = &[
     row(metric::PAID_PER_S, "Paid orders/s", |history| {

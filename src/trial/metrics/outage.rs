@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use crate::definition::{Trial, Workload};
 use crate::history::History;
 use crate::impact::struck;
 use crate::journal::Answer::{Booked, SoldOut};
 use crate::journal::{Event, EventKind};
 use crate::metric::Part::Mean;
 use crate::metric::{Metric, row};
-use crate::plan::{Trial, Workload};
 
 pub const LONGEST_GAP: &str = "longest_gap_ms";
 pub const OUTAGE: &str = "outage_ms";
@@ -139,9 +139,9 @@ pub fn sales_s(history: &History) -> Option<Vec<f64>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::definition::Load;
     use crate::journal::Answer::{self, Busy, Open, Replayed};
     use crate::journal::Call;
-    use crate::plan::Load;
 
     /// Measures a sale whose fault lasts from second 20 to 40. Each response has the second at which
     /// its buyer arrived, which also names the buyer, and its own second.

@@ -2,11 +2,11 @@
 
 use flashlock_lab::server::flashlock::FLASHLOCK;
 
+use crate::definition::Workload;
 use crate::history::History;
 use crate::journal::Answer::{Accepted, Booked};
 use crate::journal::{Event, EventKind, Phase};
 use crate::metric::{Metric, Part, row};
-use crate::plan::Workload;
 
 pub const FAILED_CALLS: &str = "failed_calls";
 pub const LONGEST_WAIT: &str = "longest_wait_ms";
@@ -93,7 +93,7 @@ pub(super) fn own_cores(history: &History, counter: &str) -> Option<f64> {
 mod tests {
     use super::super::tests::sale;
     use super::*;
-    use crate::plan::{Load, Trial};
+    use crate::definition::{Load, Trial};
 
     #[test]
     fn the_last_waiters_of_a_long_slice_do_not_lower_its_rate() {

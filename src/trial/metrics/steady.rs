@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
+use crate::definition::Workload;
 use crate::history::History;
 use crate::journal::Answer::Booked;
 use crate::journal::Phase;
 use crate::metric::Part::{self, Count, Mean, Quantile};
 use crate::metric::{Metric, row};
-use crate::plan::Workload;
 
 pub const P50: &str = "steady_p50_ms";
 pub const P99: &str = "steady_p99_ms";
@@ -82,8 +82,8 @@ fn served_percent(history: &History) -> Option<f64> {
 mod tests {
     use super::super::tests::sale;
     use super::*;
+    use crate::definition::{Load, Trial};
     use crate::journal::Answer::Busy;
-    use crate::plan::{Load, Trial};
 
     #[test]
     fn a_buyer_whose_call_failed_is_the_slowest_even_after_a_quick_retry() {

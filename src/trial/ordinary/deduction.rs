@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::transaction::{Outcome, Transaction};
 use super::{Booked, Purchase};
-use crate::plan::Deduction;
+use crate::definition::Deduction;
 
 const TAKE_UNIT: &str = "UPDATE activity_sku SET available = available - 1, version = version + 1 \
     WHERE activity_id = ? AND sku = ? AND available > 0";

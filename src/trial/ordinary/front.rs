@@ -5,7 +5,7 @@ use flashlock_service::domain::strategy::StrategyKind;
 
 use super::transaction::{Outcome, Winners};
 use super::{Booked, Purchase, buyer_set};
-use crate::plan::Front;
+use crate::definition::Front;
 
 impl Purchase<'_> {
     pub(super) async fn buy(&self, front: Front) -> Booked {

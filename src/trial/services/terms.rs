@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::response::Limits;
-use crate::plan::{Trial, Variant, Workload};
+use crate::definition::{Trial, Variant, Workload};
 
 /// A payment window that outlasts any run, so that expiring orders do not disturb later trials.
 const PAY_WINDOW_S: u32 = 86_400;

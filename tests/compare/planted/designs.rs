@@ -1,8 +1,8 @@
 //! The checks accept what a design permits, and still detect its anomalies.
 
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Configuration, Subject, Variant};
 use flashlock_trial::journal::Phase;
-use flashlock_trial::plan::{Configuration, Subject, Variant};
 
 use super::*;
 

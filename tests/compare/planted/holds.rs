@@ -2,9 +2,9 @@
 
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_trial::check::{Verdict, worst};
+use flashlock_trial::definition::{Subject, Trial};
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{Event, EventKind, LockStep, Step};
-use flashlock_trial::plan::{Subject, Trial};
 
 use super::stock;
 

@@ -5,8 +5,8 @@
 //! harder sale has held or an easier one has not. An ordinary design must also hold with the margin for the
 //! reader's code, because the run measures it in Rust.
 
+use flashlock_trial::definition::{Front, Transactions};
 use flashlock_trial::metric;
-use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::{Margin, Queue, Waits};
 use flashlock_trial::spike::{PATIENCE, SALE_LIMIT};
 use serde::Serialize;

@@ -3,9 +3,9 @@
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
+use flashlock_trial::definition::{Contention, Front};
 use flashlock_trial::metrics::ROUND_TRIP;
 use flashlock_trial::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
-use flashlock_trial::plan::{Contention, Front};
 
 use super::Candidate;
 use super::round_trips::BUSY_BUCKETS_MIN;

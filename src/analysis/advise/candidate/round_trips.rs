@@ -1,8 +1,8 @@
 //! Counts the round trips of a design, from which its rates are estimated beyond the measured delays.
 
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Contention, Deduction, Front};
 use flashlock_trial::ordinary::{CONNECTIONS_MAX, THREADS};
-use flashlock_trial::plan::{Contention, Deduction, Front};
 
 use super::Candidate;
 

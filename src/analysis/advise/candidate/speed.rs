@@ -3,8 +3,8 @@
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
+use flashlock_trial::definition::{Front, Transactions};
 use flashlock_trial::metric;
-use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::spike::time_limit;
 
 use super::Candidate;

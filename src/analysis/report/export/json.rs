@@ -2,9 +2,9 @@
 
 use flashlock_document::Outcome;
 use flashlock_trial::check::{CHECKS, Verdict};
+use flashlock_trial::definition::{Listing, Purpose, Transactions, Workload};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{outage, steady};
-use flashlock_trial::plan::{Listing, Purpose, Transactions, Workload};
 use serde_json::{Value as Json, json};
 
 use crate::advise::{Assessment, Effort, MapCell, json_fields, map, map_of, mixed_map, most_named};

@@ -2,8 +2,8 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Table};
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady::{P50, P99};
-use flashlock_trial::plan::Workload;
 
 use super::contender::{Contender, Group};
 use super::rates::{speed_cell, titled};

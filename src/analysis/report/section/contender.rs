@@ -4,7 +4,7 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Status};
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Design, Subject, Workload};
+use flashlock_trial::definition::{Design, Subject, Workload};
 
 use super::entry::{Entry, entries, label};
 use super::{locks, ordinary};

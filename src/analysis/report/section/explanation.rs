@@ -1,7 +1,7 @@
 //! What each design does, and where its code is.
 
 use flashlock_document::text::{Text, text};
-use flashlock_trial::plan::{Deduction, Front, Trial};
+use flashlock_trial::definition::{Deduction, Front, Trial};
 
 use crate::advise::Effort;
 use crate::by_id;

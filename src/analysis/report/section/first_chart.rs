@@ -4,7 +4,7 @@ use flashlock_document::citation::version;
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Bar, Chart, Panel};
 use flashlock_service::domain::activity::Guard;
-use flashlock_trial::plan::Design;
+use flashlock_trial::definition::Design;
 
 use super::contender::{Contender, Group};
 use super::rates::{bar, plot, titled};

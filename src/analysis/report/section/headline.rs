@@ -6,7 +6,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Conclusion, format_number};
 use flashlock_trial::check::Verdict;
-use flashlock_trial::plan::Design;
+use flashlock_trial::definition::Design;
 
 use super::rates::rate;
 use crate::run::{Row, Run, Standing};

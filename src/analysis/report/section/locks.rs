@@ -3,11 +3,11 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Outcome, Section, Status, Table, format_number};
 use flashlock_trial::check::{MUTUAL_EXCLUSION, Verdict};
+use flashlock_trial::definition::{Subject, Workload};
 use flashlock_trial::metrics::outage::OUTAGE;
 use flashlock_trial::metrics::slice::{FAILED_CALLS, LONGEST_WAIT};
 use flashlock_trial::metrics::steady::{P50, P99};
 use flashlock_trial::ordinary::OWNERS;
-use flashlock_trial::plan::{Subject, Workload};
 
 use super::rates::{Extremes, extremes, rate};
 use super::{distinct, headline, setup, steady};

@@ -3,8 +3,8 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Table, format_number};
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Front, Transactions};
 use flashlock_trial::metric;
-use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::{
     ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE, USABLE_SHARE_IN_JAVA,
 };

@@ -3,9 +3,9 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Chart, Section, Status, Table};
 use flashlock_trial::check::Verdict;
+use flashlock_trial::definition::Front;
 use flashlock_trial::metrics::refusal;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
-use flashlock_trial::plan::Front;
 
 use super::decision::rate_cell;
 use super::explanation::{JAVA_DIRECTORY, description, java_methods};

@@ -6,9 +6,9 @@ use flashlock_document::{
     format_number,
 };
 use flashlock_service::domain::activity::Booking;
+use flashlock_trial::definition::{Front, Transactions};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{LATENCY, OWN_SALE};
-use flashlock_trial::plan::{Front, Transactions};
 use flashlock_trial::queueing::Demand;
 use flashlock_trial::spike::{PATIENCE, SALE_LIMIT};
 

@@ -2,9 +2,9 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table};
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{ANSWERS, COST, FLOW, Metric, SPEED, refusal};
-use flashlock_trial::plan::Workload;
 
 use crate::by_id;
 use crate::run::{Condition, Incomparable, Row, Run, Standing};

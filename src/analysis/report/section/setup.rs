@@ -7,8 +7,8 @@ use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::Booking;
+use flashlock_trial::definition::{Parameter, Transactions};
 use flashlock_trial::metrics::{COMMIT, ROUND_TRIP};
-use flashlock_trial::plan::{Parameter, Transactions};
 use flashlock_trial::run_directory::{FSYNC_FIELD, TLS_FIELD};
 
 use crate::by_id;

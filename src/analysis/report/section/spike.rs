@@ -2,7 +2,7 @@
 
 use flashlock_document::text::text;
 use flashlock_document::{Cell, Section, Status, Table};
-use flashlock_trial::plan::Transactions;
+use flashlock_trial::definition::Transactions;
 use flashlock_trial::queueing::Waits;
 use flashlock_trial::spike::SPIKE_LIMIT;
 

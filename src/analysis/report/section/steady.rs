@@ -2,8 +2,8 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Status, Table, Value, format_number};
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady::{BUYERS, FAILED_BUYERS, P50, P99};
-use flashlock_trial::plan::Workload;
 
 use super::rates::{Extremes, extremes};
 use crate::by_id;

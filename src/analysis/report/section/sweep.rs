@@ -2,7 +2,7 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, LineChart, Plot, Point, Section, Series, Table};
-use flashlock_trial::plan::{FITTED_RTT_MS, Parameter};
+use flashlock_trial::definition::{FITTED_RTT_MS, Parameter};
 
 use super::decision::rate_cell;
 use super::rates::round_trips_cell;

@@ -1,8 +1,8 @@
 //! Decides whether the load generator limited a row's results.
 
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{TYPICAL_LOAD_PERCENT, steady};
-use flashlock_trial::plan::Workload;
 
 use super::Row;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flashlock_document::Value;
 use flashlock_trial::check::{Finding, Verdict, checks_of};
-use flashlock_trial::plan::Trial;
+use flashlock_trial::definition::Trial;
 use flashlock_trial::{journal, metrics};
 use serde::Deserialize;
 

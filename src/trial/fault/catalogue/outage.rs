@@ -6,10 +6,10 @@ use flashlock_lab::server::{etcd, zookeeper};
 
 use super::process::{kill_victim, pause_victim};
 use super::*;
+use crate::definition::Trial;
 use crate::fault::place::ROW;
 use crate::fault::workload::ZOOKEEPER_LEASE_MIN_MS;
 use crate::metrics::outage::{NODE_FREEZE_NAME, PROCESS_FREEZE_NAME};
-use crate::plan::Trial;
 use crate::topology::SENTINEL_DETECTION;
 
 /// In this order, only the last needs a new testbed, because a lost node does not return.

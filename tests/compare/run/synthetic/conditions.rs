@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::plan::{Load, Workload};
+use flashlock_trial::definition::{Load, Workload};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -1,6 +1,6 @@
 //! The spike's field `redis_in_front`, and the advice that follows from its sales.
 
-use flashlock_trial::plan::{Configuration, Load, Purpose, Subject, Workload};
+use flashlock_trial::definition::{Configuration, Load, Purpose, Subject, Workload};
 
 use super::*;
 
