@@ -1,17 +1,19 @@
-//! Load generation, fault injection and checking for `flashlock compare` and `flashlock faults`.
+//! Runs one sale or fault against flashlock's service, journals it, and checks the journal.
 //!
-//! A *trial* is one sale with one strategy under one workload. Each trial writes a journal, and all
-//! verdicts and metrics are computed from journals alone.
+//! A [`Trial`](definition::Trial) is one sale of one subject under one workload. All verdicts and metrics are
+//! computed from its journal alone. [`fault::run`] and [`incident::run`] are the commands of those names.
+//! This crate knows nothing of a comparison's options, of rankings or of reports.
 //!
 //! | Step | Modules |
 //! |---|---|
-//! | Choose and run the trials | [`plan`], [`fault`] |
+//! | Describe a trial, a fault scenario or an incident | [`definition`], [`fault`], [`incident`] |
+//! | Sell as most applications do, in place of a strategy | [`ordinary`] |
 //! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
 //! | Generate load | [`driver`], [`buyers`], `spike`, [`services`] |
 //! | Repeat a trial during which the run was suspended | `suspension` |
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
-//! | Compute metrics | [`metrics`], [`holds`], [`impact`], [`stats`] |
+//! | Compute metrics | [`metrics`], `holds`, [`impact`], [`stats`] |
 //! | Predict the waits of a sale from two rates | `queueing` |
 //!
 //! Every trial has one lifecycle: start a topology, run the load, inject and confirm a fault, settle, read
@@ -31,22 +33,21 @@ pub mod history;
 mod holds;
 pub mod impact;
 pub mod incident;
-pub mod journal;
-pub mod metrics;
-pub mod ordinary;
-pub mod services;
-pub mod stats;
-
 pub mod installed;
+pub mod journal;
 pub mod lifecycle;
 pub mod metric;
+pub mod metrics;
 pub mod open_files;
+pub mod ordinary;
 pub mod queueing;
 pub mod record;
 pub mod remote;
 pub mod run_directory;
+pub mod services;
 pub mod spike;
 pub mod statements;
+pub mod stats;
 pub mod stored;
 pub mod suspension;
 pub mod testbed;
