@@ -2,7 +2,6 @@
 
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::definition::Variant;
-
 use strum::IntoEnumIterator;
 
 use super::*;
@@ -220,5 +219,56 @@ fn a_target_gets_no_trial_that_pays_or_is_meant_to_oversell() {
     for trial in [planner.sell_outs(0), planner.slices(0)].concat() {
         assert!(trial.strategy() != CONTROL && !trial.has_checkout());
         assert!(!trial.strategy().has_lock() || trial.has_guard(Guard::Fence));
+    }
+}
+
+/// Returns the trials of every stage that need no earlier result.
+fn all_trials(schedule: &Schedule) -> Vec<Trial> {
+    let locks = &schedule.locks;
+    let mut trials = [
+        &schedule.own_sales[..],
+        &schedule.spike.sales,
+        &schedule.defaults,
+        &locks.rows,
+    ]
+    .concat();
+    trials.extend(locks.long_slices(locks.rows.clone(), 1));
+    trials.extend(locks.rows.iter().filter_map(Trial::crash));
+    if let Some(steady) = &schedule.steady {
+        trials.extend(steady.trials(steady.rows.clone(), 25.0, 1));
+    }
+    for leg in &schedule.legs {
+        trials.extend(
+            [
+                leg.sell_outs.concat(),
+                leg.refusals.concat(),
+                leg.flows.clone(),
+            ]
+            .concat(),
+        );
+        for block in leg.slices.iter().flat_map(|slices| &slices.blocks) {
+            trials.extend([&block.slices[..], &block.fitting].concat());
+        }
+    }
+    trials
+}
+
+/// A report has only the stored form, in which the load helps to tell the workloads apart.
+#[test]
+fn every_trial_is_read_from_its_journal_as_it_was_scheduled() {
+    for arguments in [
+        "",
+        "--profile standard --vary skus=1,4",
+        "--rate 100 --arrivals stairs",
+        "--lock a redis true",
+        "--requirements ../../examples/batched-sale.toml",
+    ] {
+        let trials = all_trials(&Schedule::new(&plan(arguments)));
+        assert!(!trials.is_empty(), "{arguments}");
+        for mut trial in trials {
+            let stored: Trial = serde_json::from_value(serde_json::json!(trial)).unwrap();
+            trial.conditions.database = trial.conditions.database.family();
+            assert_eq!(stored, trial, "{arguments}");
+        }
     }
 }
