@@ -47,7 +47,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 
-use futures::future::{LocalBoxFuture, try_join_all};
+use futures::future::{BoxFuture, LocalBoxFuture, try_join_all};
 use tokio::sync::OnceCell;
 
 pub use self::directory::{ensure_space, named_directory};
@@ -273,37 +273,45 @@ impl Lab {
 
     /// Starts new nodes of `kind` with the extra environment `env`, and waits until they are ready
     /// and have formed their cluster, if any.
-    pub async fn start(
-        &self,
+    pub fn start<'a>(
+        &'a self,
         kind: &'static ServerKind,
-        env: &[Variable],
-    ) -> Result<Vec<Node>, LabError> {
-        let ips = self.addresses(kind.nodes)?;
-        self.start_at(kind, &ips, &ips, env).await
+        env: &'a [Variable],
+    ) -> BoxFuture<'a, Result<Vec<Node>, LabError>> {
+        Box::pin(async move {
+            let ips = self.addresses(kind.nodes)?;
+            self.start_at(kind, &ips, &ips, env).await
+        })
     }
 
     /// Like [`Self::start`], for nodes that reach each other across `distance`.
-    pub async fn start_apart(
-        &self,
-        set: &ReplicaSet,
-        distance: &Distance,
-        env: &[Variable],
-    ) -> Result<Vec<Node>, LabError> {
-        let ips = self.addresses(set.kind.nodes)?;
-        let proxies = self.addresses(set.kind.nodes)?;
-        for (&proxy, &ip) in proxies.iter().zip(&ips) {
-            for &usual in set.peer_ports {
-                // A follower connects before its new leader listens. It would retry a refused
-                // connection, but it starts another election if a proxy accepts and then closes one.
-                let tries = if usual == QUORUM_PORT {
-                    CONNECT_TRIES
-                } else {
-                    1
-                };
-                distance.lead_with_tries(proxy, SocketAddrV4::new(ip, self.port(usual)), tries)?;
+    pub fn start_apart<'a>(
+        &'a self,
+        set: &'a ReplicaSet,
+        distance: &'a Distance,
+        env: &'a [Variable],
+    ) -> BoxFuture<'a, Result<Vec<Node>, LabError>> {
+        Box::pin(async move {
+            let ips = self.addresses(set.kind.nodes)?;
+            let proxies = self.addresses(set.kind.nodes)?;
+            for (&proxy, &ip) in proxies.iter().zip(&ips) {
+                for &usual in set.peer_ports {
+                    // A follower connects before its new leader listens. It would retry a refused
+                    // connection, but it starts another election if a proxy accepts and then closes one.
+                    let tries = if usual == QUORUM_PORT {
+                        CONNECT_TRIES
+                    } else {
+                        1
+                    };
+                    distance.lead_with_tries(
+                        proxy,
+                        SocketAddrV4::new(ip, self.port(usual)),
+                        tries,
+                    )?;
+                }
             }
-        }
-        self.start_at(set.kind, &ips, &proxies, env).await
+            self.start_at(set.kind, &ips, &proxies, env).await
+        })
     }
 
     /// Returns a variable by which the cleanup finds a process in any directory, even a daemon.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flashlock_lab::Node;
 use flashlock_service::domain::activity::Guard;
-use futures::future::join;
+use futures::future::{LocalBoxFuture, join};
 use futures::{StreamExt, stream};
 
 use crate::definition::{Arrivals, CONTROL, Front, Trial, Workload};
@@ -94,24 +94,26 @@ impl<'a> Buyers<'a> {
     ///
     /// If the stock does not sell out, the phases that depend on that are skipped. A whole-flow
     /// trial and one with a checkout skip them too, because their buyers have already paid.
-    pub async fn sell_out(&self, servers: &[&Node]) {
-        self.begin_phase(Phase::Selling, servers).await;
-        self.sell_initial_stock().await;
+    pub fn sell_out<'b>(&'b self, servers: &'b [&'b Node]) -> LocalBoxFuture<'b, ()> {
+        Box::pin(async move {
+            self.begin_phase(Phase::Selling, servers).await;
+            self.sell_initial_stock().await;
 
-        if self.is_sold_out()
-            && self.trial.workload != Workload::WholeFlow
-            && !self.trial.has_checkout()
-        {
-            self.begin_phase(Phase::Refusing, servers).await;
-            let started = now();
-            self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
-                .await;
+            if self.is_sold_out()
+                && self.trial.workload != Workload::WholeFlow
+                && !self.trial.has_checkout()
+            {
+                self.begin_phase(Phase::Refusing, servers).await;
+                let started = now();
+                self.generate_load(|| elapsed(started) < SOLD_OUT_DURATION)
+                    .await;
 
-            self.begin_phase(Phase::Returning, servers).await;
-            self.sell_returned_stock().await;
-        }
+                self.begin_phase(Phase::Returning, servers).await;
+                self.sell_returned_stock().await;
+            }
 
-        self.begin_phase(Phase::Over, servers).await;
+            self.begin_phase(Phase::Over, servers).await;
+        })
     }
 
     async fn begin_phase(&self, phase: Phase, servers: &[&Node]) {
@@ -127,23 +129,25 @@ impl<'a> Buyers<'a> {
     }
 
     /// Buys the initial stock while sampling the latency of the product page.
-    pub async fn sell_initial_stock(&self) {
-        let started = now();
-        let is_done = AtomicBool::new(false);
-        let purchases = async {
-            self.generate_load(|| {
-                !self.should_stop_selling() && elapsed(started) < self.time_max()
-            })
-            .await;
-            is_done.store(true, Ordering::Relaxed);
-        };
-        let page_views = async {
-            while !is_done.load(Ordering::Relaxed) {
-                self.services.look(self.sale).await;
-                tokio::time::sleep(PAGE_VIEW_INTERVAL).await;
-            }
-        };
-        join(purchases, page_views).await;
+    pub fn sell_initial_stock(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            let started = now();
+            let is_done = AtomicBool::new(false);
+            let purchases = async {
+                self.generate_load(|| {
+                    !self.should_stop_selling() && elapsed(started) < self.time_max()
+                })
+                .await;
+                is_done.store(true, Ordering::Relaxed);
+            };
+            let page_views = async {
+                while !is_done.load(Ordering::Relaxed) {
+                    self.services.look(self.sale).await;
+                    tokio::time::sleep(PAGE_VIEW_INTERVAL).await;
+                }
+            };
+            join(purchases, page_views).await;
+        })
     }
 
     /// The unguarded control gets the time of any other strategy to oversell, however slow its orders are.
@@ -182,11 +186,13 @@ impl<'a> Buyers<'a> {
     }
 
     /// Buys any units that were returned after [`Self::sell_out`].
-    pub async fn buy_rest(&self) {
-        self.reset_sold_out();
-        let started = now();
-        self.generate_load(|| !self.is_sold_out() && elapsed(started) < SALE_MAX)
-            .await;
+    pub fn buy_rest(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.reset_sold_out();
+            let started = now();
+            self.generate_load(|| !self.is_sold_out() && elapsed(started) < SALE_MAX)
+                .await;
+        })
     }
 
     fn is_sold_out(&self) -> bool {

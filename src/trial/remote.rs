@@ -10,6 +10,7 @@ use flashlock_lab::LabError;
 use flashlock_platform::http::root_cause;
 use flashlock_service::domain::strategy::StrategyKind;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
@@ -96,20 +97,22 @@ impl Remote {
 
     /// Returns the strategies that every URL offers. Fails unless each accepts the token as an
     /// operator's.
-    pub async fn strategies(&self) -> Result<Vec<StrategyKind>, LabError> {
-        let mut common: Option<Vec<StrategyKind>> = None;
-        for base in &self.urls {
-            let _: Page<serde::de::IgnoredAny> = self.get(url(base, "/v1/overview")?).await?;
-            let offers: Vec<Offer> = self.get(url(base, "/v1/strategies")?).await?;
-            let available = offers.iter().filter(|offer| offer.available);
-            let offered: Vec<_> = available
-                .filter_map(|offer| offer.name.parse().ok())
-                .collect();
-            common
-                .get_or_insert_with(|| offered.clone())
-                .retain(|it| offered.contains(it));
-        }
-        Ok(common.unwrap_or_default())
+    pub fn strategies(&self) -> BoxFuture<'_, Result<Vec<StrategyKind>, LabError>> {
+        Box::pin(async move {
+            let mut common: Option<Vec<StrategyKind>> = None;
+            for base in &self.urls {
+                let _: Page<serde::de::IgnoredAny> = self.get(url(base, "/v1/overview")?).await?;
+                let offers: Vec<Offer> = self.get(url(base, "/v1/strategies")?).await?;
+                let available = offers.iter().filter(|offer| offer.available);
+                let offered: Vec<_> = available
+                    .filter_map(|offer| offer.name.parse().ok())
+                    .collect();
+                common
+                    .get_or_insert_with(|| offered.clone())
+                    .retain(|it| offered.contains(it));
+            }
+            Ok(common.unwrap_or_default())
+        })
     }
 
     /// Notes an activity before it is created, so that it is closed even if the response is lost.
@@ -129,22 +132,24 @@ impl Remote {
     }
 
     /// Closes the remaining activities of this process, and names those that stay open.
-    pub async fn close_all(&self) -> Result<(), LabError> {
-        let activities = self.open().clone();
-        futures::stream::iter(activities)
-            .for_each_concurrent(CONCURRENT_CLOSES_MAX, |activity| {
-                self.close_patiently(activity)
-            })
-            .await;
+    pub fn close_all(&self) -> BoxFuture<'_, Result<(), LabError>> {
+        Box::pin(async move {
+            let activities = self.open().clone();
+            futures::stream::iter(activities)
+                .for_each_concurrent(CONCURRENT_CLOSES_MAX, |activity| {
+                    self.close_patiently(activity)
+                })
+                .await;
 
-        let left: Vec<_> = self.open().iter().map(Uuid::to_string).collect();
-        if left.is_empty() {
-            return Ok(());
-        }
-        Err(LabError::other(format!(
-            "these activities may still be open; close each with POST /v1/activities/ID/close: {}",
-            left.join(", ")
-        )))
+            let left: Vec<_> = self.open().iter().map(Uuid::to_string).collect();
+            if left.is_empty() {
+                return Ok(());
+            }
+            Err(LabError::other(format!(
+                "these activities may still be open; close each with POST /v1/activities/ID/close: {}",
+                left.join(", ")
+            )))
+        })
     }
 
     /// An activity that is not found may still be on its way, so only the last attempt believes it.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flashlock_lab::Node;
-use futures::future::join;
+use futures::future::{LocalBoxFuture, join};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -55,36 +55,42 @@ pub fn time_limit(trial: &Trial) -> Duration {
 }
 
 /// Runs the sale of `record`, and records the resource counters of `servers` around it.
-pub async fn run(services: &Services, record: &Record, servers: &[&Node]) {
-    let Record { trial, journal, .. } = record;
-    statements::sample(journal, servers).await;
-    services.count(journal, servers, Counters::CpuOnly).await;
-    journal.add("buyers", EventKind::Phase(Phase::Selling));
+pub fn run<'a>(
+    services: &'a Services,
+    record: &'a Record,
+    servers: &'a [&'a Node],
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        let Record { trial, journal, .. } = record;
+        statements::sample(journal, servers).await;
+        services.count(journal, servers, Counters::CpuOnly).await;
+        journal.add("buyers", EventKind::Phase(Phase::Selling));
 
-    let spike = &Spike {
-        services,
-        record,
-        connections: Semaphore::new(open_files::connections_max()),
-        lacks_connections: open_files::restricts_load(),
-        stop_at: Instant::now() + time_limit(trial),
-        has_booking_stopped: AtomicBool::new(false),
-    };
-    let driver = Driver::new(Schedule::open(
-        trial,
-        trial.buyers().unwrap_or_default(),
-        None,
-    ));
-    let purchases = |accepted: AcceptedOrders| async move {
-        let has_time = || Instant::now() < spike.stop_at;
-        driver
-            .run(has_time, |buyer| spike.visit(buyer, &accepted))
-            .await;
-    };
-    poll_accepted(services.can_poll_late(), purchases, |it| spike.poll(it)).await;
+        let spike = &Spike {
+            services,
+            record,
+            connections: Semaphore::new(open_files::connections_max()),
+            lacks_connections: open_files::restricts_load(),
+            stop_at: Instant::now() + time_limit(trial),
+            has_booking_stopped: AtomicBool::new(false),
+        };
+        let driver = Driver::new(Schedule::open(
+            trial,
+            trial.buyers().unwrap_or_default(),
+            None,
+        ));
+        let purchases = |accepted: AcceptedOrders| async move {
+            let has_time = || Instant::now() < spike.stop_at;
+            driver
+                .run(has_time, |buyer| spike.visit(buyer, &accepted))
+                .await;
+        };
+        poll_accepted(services.can_poll_late(), purchases, |it| spike.poll(it)).await;
 
-    services.count(journal, servers, Counters::CpuOnly).await;
-    statements::sample(journal, servers).await;
-    journal.add("buyers", EventKind::Phase(Phase::Over));
+        services.count(journal, servers, Counters::CpuOnly).await;
+        statements::sample(journal, servers).await;
+        journal.add("buyers", EventKind::Phase(Phase::Over));
+    })
 }
 
 impl Spike<'_> {

@@ -12,7 +12,7 @@ use flashlock_lab::proxy::Proxy;
 use flashlock_lab::server::flashlock::FLASHLOCK;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, LabError, Node, Variable};
-use futures::future::{join_all, try_join_all};
+use futures::future::{BoxFuture, join_all, try_join_all};
 use uuid::Uuid;
 
 pub use self::blocked::blocked_transactions;
@@ -45,19 +45,21 @@ pub struct Testbed {
 
 impl Testbed {
     /// Starts the servers, and then the services.
-    pub async fn start(lab: &Lab, topology: Topology) -> Result<Self, LabError> {
-        let servers = Servers::start(lab, &topology).await?;
-        if topology.counts_statements {
-            try_join_all(servers.nodes.iter().flatten().map(statements::install)).await?;
-        }
-        if topology.is_replicated() {
-            replication::make_synchronous(&servers.nodes[0]).await?;
-        }
-        let testbed = Self::start_on(lab, servers, topology).await?;
-        if testbed.topology.has_hold {
-            hold::install(&testbed.servers.database_url()).await?;
-        }
-        Ok(testbed)
+    pub fn start(lab: &Lab, topology: Topology) -> BoxFuture<'_, Result<Self, LabError>> {
+        Box::pin(async move {
+            let servers = Servers::start(lab, &topology).await?;
+            if topology.counts_statements {
+                try_join_all(servers.nodes.iter().flatten().map(statements::install)).await?;
+            }
+            if topology.is_replicated() {
+                replication::make_synchronous(&servers.nodes[0]).await?;
+            }
+            let testbed = Self::start_on(lab, servers, topology).await?;
+            if testbed.topology.has_hold {
+                hold::install(&testbed.servers.database_url()).await?;
+            }
+            Ok(testbed)
+        })
     }
 
     /// Returns the testbed of services that are already running. It needs no lab.
@@ -74,130 +76,136 @@ impl Testbed {
     }
 
     /// Starts the services of `topology` on servers that are already running.
-    pub async fn start_on(
+    pub fn start_on(
         lab: &Lab,
         servers: Servers,
         topology: Topology,
-    ) -> Result<Self, LabError> {
-        let database = servers.nodes.first().filter(|_| topology.records_writes);
-        let recorder = database.map(|nodes| Recorder::new(&nodes[0])).transpose()?;
+    ) -> BoxFuture<'_, Result<Self, LabError>> {
+        Box::pin(async move {
+            let database = servers.nodes.first().filter(|_| topology.records_writes);
+            let recorder = database.map(|nodes| Recorder::new(&nodes[0])).transpose()?;
 
-        let addresses = servers.addresses(lab, &topology)?;
-        let mut proxies = Vec::new();
-        let mut environments = Vec::new();
-        for service in &topology.services {
-            let mut env = service_env(&topology, service);
-            env.extend(recorder.as_ref().map(Recorder::variable));
-            if service.is_proxied {
-                proxies = servers
-                    .add_proxied_addresses(lab, &topology, &mut env)
-                    .await?;
-            } else {
-                env.extend(addresses.iter().cloned());
+            let addresses = servers.addresses(lab, &topology)?;
+            let mut proxies = Vec::new();
+            let mut environments = Vec::new();
+            for service in &topology.services {
+                let mut env = service_env(&topology, service);
+                env.extend(recorder.as_ref().map(Recorder::variable));
+                if service.is_proxied {
+                    proxies = servers
+                        .add_proxied_addresses(lab, &topology, &mut env)
+                        .await?;
+                } else {
+                    env.extend(addresses.iter().cloned());
+                }
+                environments.push(env);
             }
-            environments.push(env);
-        }
-        let processes = start_processes(lab, &environments).await?;
+            let processes = start_processes(lab, &environments).await?;
 
-        let mut api = Vec::new();
-        for (service, process) in topology.services.iter().zip(&processes) {
-            match service.role {
-                Role::Api => api.push(Arc::clone(process)),
-                Role::StoppedWorker => process.process.stop().await,
+            let mut api = Vec::new();
+            for (service, process) in topology.services.iter().zip(&processes) {
+                match service.role {
+                    Role::Api => api.push(Arc::clone(process)),
+                    Role::StoppedWorker => process.process.stop().await,
+                }
             }
-        }
-        // The triggers need the tables, which the services create at startup.
-        if let Some(recorder) = &recorder {
-            recorder.install().await?;
-        }
+            // The triggers need the tables, which the services create at startup.
+            if let Some(recorder) = &recorder {
+                recorder.install().await?;
+            }
 
-        Ok(Self {
-            services: Services::of(api)?.with_limits(topology.limits),
-            topology,
-            servers,
-            processes,
-            proxies,
-            addresses,
-            recorder,
+            Ok(Self {
+                services: Services::of(api)?.with_limits(topology.limits),
+                topology,
+                servers,
+                processes,
+                proxies,
+                addresses,
+                recorder,
+            })
         })
     }
 
     /// Creates the activity of a trial, loads its gate, and applies the trial's delays.
-    pub async fn open(&self, record: &Record) -> Result<(), LabError> {
-        self.servers.distance.set_round_trip(0.0);
-        self.services.open(record.activity, &record.trial).await?;
-        if self.topology.has_hold && record.trial.conditions.hold_ms > 0.0 {
-            hold::apply(&self.servers.database_url(), record).await?;
-        }
-        self.servers
-            .distance
-            .set_round_trip(record.trial.conditions.rtt_ms);
-        Ok(())
+    pub fn open<'a>(&'a self, record: &'a Record) -> BoxFuture<'a, Result<(), LabError>> {
+        Box::pin(async move {
+            self.servers.distance.set_round_trip(0.0);
+            self.services.open(record.activity, &record.trial).await?;
+            if self.topology.has_hold && record.trial.conditions.hold_ms > 0.0 {
+                hold::apply(&self.servers.database_url(), record).await?;
+            }
+            self.servers
+                .distance
+                .set_round_trip(record.trial.conditions.rtt_ms);
+            Ok(())
+        })
     }
 
     /// Lets the gates settle, stops the services, and adds everything that the checks need to the
     /// journals: the stock, the orders, the gate, and any recorded lock events and stock writes.
     ///
     /// Fails if a replicated database has not waited for its standby.
-    pub async fn finish(&self, records: &[Record]) -> Result<(), LabError> {
-        self.servers.distance.set_round_trip(0.0);
-        let gated = || records.iter().filter(|record| record.trial.has_gate());
+    pub fn finish<'a>(&'a self, records: &'a [Record]) -> BoxFuture<'a, Result<(), LabError>> {
+        Box::pin(async move {
+            self.servers.distance.set_round_trip(0.0);
+            let gated = || records.iter().filter(|record| record.trial.has_gate());
 
-        // A gate can be briefly out of date, and only a job reconciles it.
-        let services = &self.topology.services;
-        let remote = self.services.remote();
-        if remote.is_some() || services.iter().any(|service| service.has_jobs) {
-            let activities: Vec<_> = gated().map(|record| record.activity).collect();
-            join_all(
-                activities
-                    .into_iter()
-                    .map(|id| self.services.settle(id, usize::MAX)),
-            )
-            .await;
-        }
-        if let Some(remote) = remote {
-            for record in records {
-                remote
-                    .read(record.activity)
-                    .await?
-                    .add_to(&record.journal, None);
-                self.services.close(record.activity).await;
+            // A gate can be briefly out of date, and only a job reconciles it.
+            let services = &self.topology.services;
+            let remote = self.services.remote();
+            if remote.is_some() || services.iter().any(|service| service.has_jobs) {
+                let activities: Vec<_> = gated().map(|record| record.activity).collect();
+                join_all(
+                    activities
+                        .into_iter()
+                        .map(|id| self.services.settle(id, usize::MAX)),
+                )
+                .await;
             }
-            return Ok(());
-        }
-        if !self.topology.keeps_running {
-            self.stop().await;
-        }
-        if self.topology.is_replicated() {
-            replication::ensure_synchronous(&self.servers.nodes[0][0]).await?;
-        }
+            if let Some(remote) = remote {
+                for record in records {
+                    remote
+                        .read(record.activity)
+                        .await?
+                        .add_to(&record.journal, None);
+                    self.services.close(record.activity).await;
+                }
+                return Ok(());
+            }
+            if !self.topology.keeps_running {
+                self.stop().await;
+            }
+            if self.topology.is_replicated() {
+                replication::ensure_synchronous(&self.servers.nodes[0][0]).await?;
+            }
 
-        if let Some(recorder) = &self.recorder {
-            for record in records {
-                recorder.collect(record).await?;
-            }
-        }
-        for record in records {
-            self.write_stock_back(record).await?;
-        }
-        let sales: Vec<_> = records.iter().map(Record::sale).collect();
-        final_state::read(&self.servers.database_url(), &sales).await?;
-
-        let redis_url = self.servers.address(REDIS.option);
-        for record in records {
-            if !record.trial.has_gate() {
-                continue;
-            }
-            record.journal.require(Evidence::Gate);
-            match self.topology.flaw {
-                Some(_) => final_state::read_counter(&redis_url, &record.sale()).await?,
-                None => {
-                    let suffix = self.key_suffix(record.activity).await?;
-                    final_state::read_gate(&redis_url, &record.sale(), &suffix).await?;
+            if let Some(recorder) = &self.recorder {
+                for record in records {
+                    recorder.collect(record).await?;
                 }
             }
-        }
-        Ok(())
+            for record in records {
+                self.write_stock_back(record).await?;
+            }
+            let sales: Vec<_> = records.iter().map(Record::sale).collect();
+            final_state::read(&self.servers.database_url(), &sales).await?;
+
+            let redis_url = self.servers.address(REDIS.option);
+            for record in records {
+                if !record.trial.has_gate() {
+                    continue;
+                }
+                record.journal.require(Evidence::Gate);
+                match self.topology.flaw {
+                    Some(_) => final_state::read_counter(&redis_url, &record.sale()).await?,
+                    None => {
+                        let suffix = self.key_suffix(record.activity).await?;
+                        final_state::read_gate(&redis_url, &record.sale(), &suffix).await?;
+                    }
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Returns what follows an activity's id in the names of its keys and locks.
@@ -206,12 +214,17 @@ impl Testbed {
     }
 
     /// Brings the stock in the database up to date, if the trial keeps it only in Redis.
-    pub async fn write_stock_back(&self, record: &Record) -> Result<(), LabError> {
-        if !record.trial.trusts_redis() {
-            return Ok(());
-        }
-        let redis_url = self.servers.address(REDIS.option);
-        ordinary::write_stock_back(record, &redis_url, &self.servers.database_url()).await
+    pub fn write_stock_back<'a>(
+        &'a self,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<(), LabError>> {
+        Box::pin(async move {
+            if !record.trial.trusts_redis() {
+                return Ok(());
+            }
+            let redis_url = self.servers.address(REDIS.option);
+            ordinary::write_stock_back(record, &redis_url, &self.servers.database_url()).await
+        })
     }
 
     /// Stops all service processes.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use flashlock_platform::clock::now;
+use futures::future::BoxFuture;
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -130,50 +131,53 @@ struct State {
 
 impl Adapter {
     /// Starts the process and completes the handshake.
-    pub async fn start(launch: &Launch) -> Result<Self, AdapterError> {
-        let shared = Arc::new(Shared::default());
-        let mut command = Command::new(&launch.program);
-        command
-            .args(&launch.arguments)
-            .current_dir(&launch.directory)
-            .env_clear()
-            .envs(&launch.environment)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let (group, child) = ProcessGroup::spawn(&mut command)
-            .map_err(|error| shared.fail(format!("{:?} cannot start: {error}", launch.program)))?;
+    pub fn start(launch: &Launch) -> BoxFuture<'_, Result<Self, AdapterError>> {
+        Box::pin(async move {
+            let shared = Arc::new(Shared::default());
+            let mut command = Command::new(&launch.program);
+            command
+                .args(&launch.arguments)
+                .current_dir(&launch.directory)
+                .env_clear()
+                .envs(&launch.environment)
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped());
+            let (group, child) = ProcessGroup::spawn(&mut command).map_err(|error| {
+                shared.fail(format!("{:?} cannot start: {error}", launch.program))
+            })?;
 
-        let (requests, unsent) = mpsc::channel(UNSENT_REQUESTS_MAX);
-        tokio::spawn(Arc::clone(&shared).supervise(child, unsent));
-        let mut adapter = Self {
-            library: Library::default(),
-            lease: Duration::from_millis(launch.hello.lease_ms),
-            timeout: launch.timeout,
-            group,
-            requests,
-            shared,
-        };
+            let (requests, unsent) = mpsc::channel(UNSENT_REQUESTS_MAX);
+            tokio::spawn(Arc::clone(&shared).supervise(child, unsent));
+            let mut adapter = Self {
+                library: Library::default(),
+                lease: Duration::from_millis(launch.hello.lease_ms),
+                timeout: launch.timeout,
+                group,
+                requests,
+                shared,
+            };
 
-        let hello = adapter.send(Operation::Hello(launch.hello.clone()));
-        let library: Library = hello.reply().await?;
-        if library.protocol != VERSION {
-            let reason = format!("speaks protocol {}, not {VERSION}", library.protocol);
-            return Err(adapter.shared.fail(reason));
-        }
-        if library.capabilities.reentrancy && !library.capabilities.owners {
-            return Err(adapter.reject("declares reentrancy, which needs owners"));
-        }
-        let lease_ms = library.lease_ms.filter(|_| launch.hello.defaults);
-        adapter.lease = lease_ms.map_or(adapter.lease, Duration::from_millis);
-        adapter.library = Library {
-            lease_ms,
-            name: shorten(&library.name),
-            version: shorten(&library.version),
-            settings: shorten(&library.settings),
-            ..library
-        };
-        Ok(adapter)
+            let hello = adapter.send(Operation::Hello(launch.hello.clone()));
+            let library: Library = hello.reply().await?;
+            if library.protocol != VERSION {
+                let reason = format!("speaks protocol {}, not {VERSION}", library.protocol);
+                return Err(adapter.shared.fail(reason));
+            }
+            if library.capabilities.reentrancy && !library.capabilities.owners {
+                return Err(adapter.reject("declares reentrancy, which needs owners"));
+            }
+            let lease_ms = library.lease_ms.filter(|_| launch.hello.defaults);
+            adapter.lease = lease_ms.map_or(adapter.lease, Duration::from_millis);
+            adapter.library = Library {
+                lease_ms,
+                name: shorten(&library.name),
+                version: shorten(&library.version),
+                settings: shorten(&library.settings),
+                ..library
+            };
+            Ok(adapter)
+        })
     }
 
     /// Starts an adapter that is known to work. On a busy machine, one of many may miss its deadline.

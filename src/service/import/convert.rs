@@ -11,6 +11,7 @@ mod order;
 mod payment;
 mod source;
 
+use futures::future::LocalBoxFuture;
 use strum::IntoEnumIterator;
 
 use self::batch::Batch;
@@ -34,32 +35,34 @@ enum Step {
 ///
 /// Prints a notice to stdout for each record that cannot be converted unchanged. A resumed run
 /// prints all notices again.
-pub async fn convert(database: &mut Migrator) -> Result<(), ImportError> {
-    database.lock().await?;
-    match schema::stage(database).await? {
-        Stage::NothingToImport | Stage::Converted => return Ok(()),
-        Stage::Unconverted | Stage::Copying if database.is_behind_pooler => {
-            let reason = "the conversion needs a direct connection, without pgbouncer=true";
-            return Err(sqlx::Error::InvalidArgument(reason.to_string()).into());
+pub fn convert(database: &mut Migrator) -> LocalBoxFuture<'_, Result<(), ImportError>> {
+    Box::pin(async move {
+        database.lock().await?;
+        match schema::stage(database).await? {
+            Stage::NothingToImport | Stage::Converted => return Ok(()),
+            Stage::Unconverted | Stage::Copying if database.is_behind_pooler => {
+                let reason = "the conversion needs a direct connection, without pgbouncer=true";
+                return Err(sqlx::Error::InvalidArgument(reason.to_string()).into());
+            }
+            Stage::Unconverted => {
+                validate(&mut Source::new(database, "")).await?;
+                schema::archive_old_tables(database).await?;
+                tracing::info!("renamed the old tables to {ARCHIVE_PREFIX}*");
+            }
+            Stage::Copying => validate(&mut Source::new(database, ARCHIVE_PREFIX)).await?,
         }
-        Stage::Unconverted => {
-            validate(&mut Source::new(database, "")).await?;
-            schema::archive_old_tables(database).await?;
-            tracing::info!("renamed the old tables to {ARCHIVE_PREFIX}*");
+
+        database.upgrade().await?;
+        for step in Step::iter() {
+            copy(database, step).await?;
         }
-        Stage::Copying => validate(&mut Source::new(database, ARCHIVE_PREFIX)).await?,
-    }
 
-    database.upgrade().await?;
-    for step in Step::iter() {
-        copy(database, step).await?;
-    }
-
-    schema::finish(database).await?;
-    println!(
-        "Converted the database from version cc06ec7. Its tables are kept as {ARCHIVE_PREFIX}*."
-    );
-    Ok(())
+        schema::finish(database).await?;
+        println!(
+            "Converted the database from version cc06ec7. Its tables are kept as {ARCHIVE_PREFIX}*."
+        );
+        Ok(())
+    })
 }
 
 async fn validate(source: &mut Source<'_>) -> Result<(), ImportError> {

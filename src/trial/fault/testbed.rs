@@ -16,7 +16,7 @@ use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::zookeeper::{ENSEMBLE, ZOOKEEPER};
 use flashlock_lab::{Lab, LabError, Node};
 use flashlock_service::strategy::Flaw;
-use futures::future::try_join_all;
+use futures::future::{LocalBoxFuture, try_join_all};
 use sqlx::AnyPool;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -172,44 +172,46 @@ pub fn topology(
 
 impl FaultTestbed {
     /// Starts a topology that has a database of `product` and a proxied service.
-    pub async fn start(
+    pub fn start(
         lab: &Lab,
         product: DatabaseKind,
         topology: Topology,
-    ) -> Result<Self, LabError> {
-        let victim = topology.services.iter().position(|it| it.is_proxied);
-        let victim = victim.ok_or(LabError::other("the topology has no victim"))?;
-        let all = Testbed::start(lab, topology).await?;
+    ) -> LocalBoxFuture<'_, Result<Self, LabError>> {
+        Box::pin(async move {
+            let victim = topology.services.iter().position(|it| it.is_proxied);
+            let victim = victim.ok_or(LabError::other("the topology has no victim"))?;
+            let all = Testbed::start(lab, topology).await?;
 
-        let database = all.servers.nodes[0][0].clone();
-        let lock_servers = all.servers.nodes.get(1).cloned().unwrap_or_default();
-        let zookeeper = match lock_servers.first() {
-            Some(node) if node.kind.option == ZOOKEEPER.option => {
-                let (_, url) = flashlock_lab::option(&lock_servers);
-                Some(Client::connect(&url).await.map_err(LabError::other)?)
-            }
-            _ => None,
-        };
+            let database = all.servers.nodes[0][0].clone();
+            let lock_servers = all.servers.nodes.get(1).cloned().unwrap_or_default();
+            let zookeeper = match lock_servers.first() {
+                Some(node) if node.kind.option == ZOOKEEPER.option => {
+                    let (_, url) = flashlock_lab::option(&lock_servers);
+                    Some(Client::connect(&url).await.map_err(LabError::other)?)
+                }
+                _ => None,
+            };
 
-        sqlx::any::install_default_drivers();
-        Ok(Self {
-            sql: AnyPool::connect_lazy(&database.own_url()).map_err(LabError::other)?,
-            database,
-            lock_servers,
-            victim: Arc::clone(&all.processes[victim]),
-            rival: Arc::clone(&all.processes[0]),
-            tap: all.proxies[0][0].clone(),
-            lock_taps: all.proxies.get(1).cloned().unwrap_or_default(),
-            all,
-            zookeeper,
-            product,
-            current: ScenarioState {
-                activity: Uuid::nil(),
-                key_name: String::new(),
-                way: Way::Database,
-                lease: Duration::ZERO,
-                held_since: Instant::now(),
-            },
+            sqlx::any::install_default_drivers();
+            Ok(Self {
+                sql: AnyPool::connect_lazy(&database.own_url()).map_err(LabError::other)?,
+                database,
+                lock_servers,
+                victim: Arc::clone(&all.processes[victim]),
+                rival: Arc::clone(&all.processes[0]),
+                tap: all.proxies[0][0].clone(),
+                lock_taps: all.proxies.get(1).cloned().unwrap_or_default(),
+                all,
+                zookeeper,
+                product,
+                current: ScenarioState {
+                    activity: Uuid::nil(),
+                    key_name: String::new(),
+                    way: Way::Database,
+                    lease: Duration::ZERO,
+                    held_since: Instant::now(),
+                },
+            })
         })
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flashlock_lab::LabError;
+use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use uuid::Uuid;
@@ -66,29 +67,33 @@ struct Movement {
 }
 
 impl Remote {
-    pub async fn read(&self, activity: Uuid) -> Result<State, LabError> {
-        let path = format!("/v1/activities/{activity}");
-        let Activity { phase, .. } = self.get(url(&self.urls[0], &path)?).await?;
-        let reconciliation = url(&self.urls[0], &format!("{path}/reconciliation"))?;
-        let Reconciliation { stock, gate, holds } = self.get(reconciliation).await?;
+    pub fn read(&self, activity: Uuid) -> BoxFuture<'_, Result<State, LabError>> {
+        Box::pin(async move {
+            let path = format!("/v1/activities/{activity}");
+            let Activity { phase, .. } = self.get(url(&self.urls[0], &path)?).await?;
+            let reconciliation = url(&self.urls[0], &format!("{path}/reconciliation"))?;
+            let Reconciliation { stock, gate, holds } = self.get(reconciliation).await?;
 
-        let gate = gate.filter(|_| phase == "OPEN").map(|available| Gate {
-            available,
-            reservations: holds.len(),
-        });
-        Ok(State {
-            stock,
-            gate,
-            orders: self.list(&format!("{path}/orders")).await?,
-            ledger: self.list(&format!("{path}/ledger")).await?,
+            let gate = gate.filter(|_| phase == "OPEN").map(|available| Gate {
+                available,
+                reservations: holds.len(),
+            });
+            Ok(State {
+                stock,
+                gate,
+                orders: self.list(&format!("{path}/orders")).await?,
+                ledger: self.list(&format!("{path}/ledger")).await?,
+            })
         })
     }
 
     /// Returns the available units of `activity`, summed over its SKUs.
-    pub async fn available(&self, activity: Uuid) -> Result<i64, LabError> {
-        let url = url(&self.urls[0], &format!("/v1/activities/{activity}"))?;
-        let Activity { available, .. } = self.get(url).await?;
-        Ok(available.iter().map(|sku| sku.units).sum())
+    pub fn available(&self, activity: Uuid) -> BoxFuture<'_, Result<i64, LabError>> {
+        Box::pin(async move {
+            let url = url(&self.urls[0], &format!("/v1/activities/{activity}"))?;
+            let Activity { available, .. } = self.get(url).await?;
+            Ok(available.iter().map(|sku| sku.units).sum())
+        })
     }
 }
 
