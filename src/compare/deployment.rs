@@ -14,6 +14,7 @@ use flashlock_trial::buyers::Buyers;
 use flashlock_trial::definition::{Parameter, Transactions, Trial, kinds_of, servers_of};
 use flashlock_trial::final_state::execute;
 use flashlock_trial::journal::{Journal, now};
+use flashlock_trial::probe::{self, Link};
 use flashlock_trial::record::Record;
 use flashlock_trial::run_directory::{
     BY_TMPDIR, Environment, FSYNC_FIELD, IN_MEMORY_FIELD, TLS_FIELD, describe, section_of,
@@ -26,7 +27,6 @@ use flashlock_trial::topology::{Server, Service, Topology, sqlite_url};
 use uuid::Uuid;
 
 use super::external;
-use super::probe::{self, Link};
 use super::tables::Tables;
 
 /// The connections that a comparison may need without any locks.

@@ -17,7 +17,6 @@ mod latency;
 mod leg;
 mod locks;
 mod pause;
-mod probe;
 mod refusals;
 mod saturation;
 mod schedule;

@@ -8,11 +8,12 @@ use flashlock_trial::journal::{EventKind, Phase};
 use flashlock_trial::metrics::refusal::{LOSER_STATEMENTS, WINNER_STATEMENTS};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::count_own_cpu;
+use flashlock_trial::slice::{buy, buy_for};
 use flashlock_trial::statements;
 use flashlock_trial::suspension::repeat_if_suspended;
 
 use super::deployment::{Deployment, load_activity};
-use super::slice::{buy, buy_for, drain, finish, sample_cpu};
+use super::slice::{drain, finish, sample_cpu};
 
 pub(super) async fn run(deployment: &Deployment, trial: &Trial) -> Result<Record, LabError> {
     repeat_if_suspended(|| attempt(deployment, trial.clone())).await

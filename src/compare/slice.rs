@@ -2,16 +2,14 @@
 //! stock than it can sell. A slice with an arrival rate is an open loop, and measures latency.
 
 use std::collections::BTreeMap;
-use std::ops::{ControlFlow, Range};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flashlock_lab::{LabError, Node};
 use flashlock_trial::definition::{Conditions, Load, Trial, UNLIMITED_STOCK, Workload};
-use flashlock_trial::driver::{Buyer, Driver, Schedule};
 use flashlock_trial::journal::{EventKind, Phase, REST};
 use flashlock_trial::record::Record;
 use flashlock_trial::services::{SALE_MAX, Services, count_own_cpu};
+use flashlock_trial::slice::{buy, buy_for, buy_steadily};
 use flashlock_trial::suspension::repeat_if_suspended;
 use tokio::time::{Instant, sleep};
 
@@ -45,7 +43,7 @@ async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabErr
     count_own_cpu(journal);
     journal.add("buyers", EventKind::Phase(Phase::Selling));
     sold += match record.trial.load.rate {
-        Some(_) => buy_steadily(&services, &record, warm_up).await,
+        Some(_) => buy_steadily(&services, &record, warm_up..warm_up + STEADY_BUYERS).await,
         None => buy_for(&services, &record, warm_up).await,
     };
     count_own_cpu(journal);
@@ -53,29 +51,6 @@ async fn attempt(deployment: &Deployment, trial: Trial) -> Result<Record, LabErr
     finish(deployment, &record, sold, &nodes).await?;
     services.close(record.activity).await;
     Ok(record)
-}
-
-/// Lets the buyers from number `first` on buy for the slice's duration, and returns their orders.
-pub(super) async fn buy_for(services: &Services, record: &Record, first: usize) -> usize {
-    let duration = Duration::from_millis(record.trial.load.lasts_ms.unwrap_or_default());
-    let started = Instant::now();
-    // Every client buys at least once, however long it takes to start them all.
-    let clients = usize::from(record.trial.load.crowd);
-    let should_continue = |arrived| arrived < clients || started.elapsed() < duration;
-    drive(
-        services,
-        record,
-        first,
-        Schedule::Closed { clients },
-        should_continue,
-    )
-    .await
-}
-
-/// Lets the buyers of a steady load arrive, from number `first` on, and returns their orders.
-async fn buy_steadily(services: &Services, record: &Record, first: usize) -> usize {
-    let schedule = Schedule::open(&record.trial, STEADY_BUYERS, None);
-    drive(services, record, first, schedule, |_| true).await
 }
 
 /// Records the final stock and the state of `nodes`, and restarts any service that has died.
@@ -114,47 +89,6 @@ pub(super) async fn warm_up(deployment: &Deployment, trial: &Trial) -> Result<()
         ..trial.clone()
     };
     run(deployment, slice).await.map(drop)
-}
-
-/// Lets the numbered `buyers` buy one unit each, and returns how many were given an order.
-pub(super) async fn buy(services: &Services, record: &Record, buyers: Range<usize>) -> usize {
-    let clients = record.trial.load.crowd.into();
-    let should_continue = |arrived| arrived < buyers.len();
-    drive(
-        services,
-        record,
-        buyers.start,
-        Schedule::Closed { clients },
-        should_continue,
-    )
-    .await
-}
-
-/// Lets each buyer purchase once, and returns how many purchases were booked or accepted.
-/// `should_continue` receives the number of buyers who have arrived.
-async fn drive(
-    services: &Services,
-    record: &Record,
-    first: usize,
-    schedule: Schedule,
-    should_continue: impl Fn(usize) -> bool,
-) -> usize {
-    let sale = &record.sale();
-    let orders = &AtomicUsize::new(0);
-    let visit = |Buyer { number, due, .. }| async move {
-        let buyer = first + number;
-        let sku = buyer % usize::from(record.trial.load.skus.max(1));
-        let user = format!("u{buyer}");
-        let (_, order) = services.buy_sku(sale, buyer, &user, 0, due, sku).await;
-        orders.fetch_add(order.is_some().into(), Ordering::Relaxed);
-        ControlFlow::Continue(())
-    };
-
-    let driver = Driver::new(schedule);
-    driver
-        .run(|| should_continue(driver.arrived()), visit)
-        .await;
-    orders.load(Ordering::Relaxed)
 }
 
 /// Waits until the database has deducted `sold` units, and returns its stock. Otherwise the backlog

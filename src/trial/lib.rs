@@ -9,7 +9,8 @@
 //! | Describe a trial, a fault scenario or an incident | [`definition`], [`fault`], [`incident`] |
 //! | Sell as most applications do, in place of a strategy | [`ordinary`] |
 //! | Start servers and services, and take a trial through its lifecycle | `topology`, `testbed`, `lifecycle` |
-//! | Generate load | [`driver`], [`buyers`], `spike`, [`services`] |
+//! | Generate load | [`driver`], [`buyers`], `slice`, `spike`, [`services`] |
+//! | Measure a round trip, a commit and an fsync | [`probe`] |
 //! | Repeat a trial during which the run was suspended | `suspension` |
 //! | Record the history and the final state | [`journal`], [`final_state`], `remote` |
 //! | Check invariants | [`history`], [`check`], [`explain`] |
@@ -40,11 +41,13 @@ pub mod metric;
 pub mod metrics;
 pub mod open_files;
 pub mod ordinary;
+pub mod probe;
 pub mod queueing;
 pub mod record;
 pub mod remote;
 pub mod run_directory;
 pub mod services;
+pub mod slice;
 pub mod spike;
 pub mod statements;
 pub mod stats;

@@ -6,28 +6,30 @@ use std::time::Instant;
 
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::store::text;
-use flashlock_trial::final_state::driver_url;
-use flashlock_trial::journal::{EventKind, Journal};
-use flashlock_trial::metrics::{COMMIT_COUNTER, NETWORK, ROUND_TRIP_COUNTER};
-use flashlock_trial::stats;
+use futures::future::LocalBoxFuture;
 use sqlx::AnyPool;
 use sqlx::any::AnyPoolOptions;
+
+use crate::final_state::driver_url;
+use crate::journal::{EventKind, Journal};
+use crate::metrics::{COMMIT_COUNTER, NETWORK, ROUND_TRIP_COUNTER};
+use crate::stats;
 
 const PINGS: usize = 5;
 const SYNCS: usize = 51;
 /// The size of a page of PostgreSQL's log.
 const PAGE_BYTES: usize = 8192;
 
-pub(super) const COMMIT_TABLE: &str = "CREATE TABLE comparison_commit (n INT PRIMARY KEY)";
+pub const COMMIT_TABLE: &str = "CREATE TABLE comparison_commit (n INT PRIMARY KEY)";
 /// Gives a commit something to replicate, and leaves the table empty.
 const WRITE: &str =
     "BEGIN; INSERT INTO comparison_commit VALUES (1); DELETE FROM comparison_commit WHERE n = 1";
 
 /// A connection to the database along the path that the services take.
-pub(super) struct Link(AnyPool);
+pub struct Link(AnyPool);
 
 impl Link {
-    pub(super) fn new(url: &str) -> io::Result<Self> {
+    pub fn new(url: &str) -> io::Result<Self> {
         sqlx::any::install_default_drivers();
         let pool = AnyPoolOptions::new()
             .max_connections(1)
@@ -39,20 +41,27 @@ impl Link {
     }
 
     /// Records the median time of a round trip.
-    pub(super) async fn measure(&self, journal: &Journal) -> io::Result<()> {
-        self.record(journal, ROUND_TRIP_COUNTER, None, "SELECT 1")
-            .await
+    pub fn measure<'a>(&'a self, journal: &'a Journal) -> LocalBoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.record(journal, ROUND_TRIP_COUNTER, None, "SELECT 1")
+                .await
+        })
     }
 
     /// Records the median time of a `COMMIT`, including its round trip. It needs [`COMMIT_TABLE`].
-    pub(super) async fn measure_commit(&self, journal: &Journal) -> io::Result<()> {
-        self.record(journal, COMMIT_COUNTER, Some(WRITE), "COMMIT")
-            .await
+    pub fn measure_commit<'a>(
+        &'a self,
+        journal: &'a Journal,
+    ) -> LocalBoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.record(journal, COMMIT_COUNTER, Some(WRITE), "COMMIT")
+                .await
+        })
     }
 
     /// Returns whether the server reports this connection as encrypted. The URL cannot tell, because
     /// both protocols negotiate TLS by default.
-    pub(super) async fn is_encrypted(&self, database: DatabaseKind) -> Option<bool> {
+    pub async fn is_encrypted(&self, database: DatabaseKind) -> Option<bool> {
         let sql = match database {
             DatabaseKind::Postgres => {
                 r#"SELECT COALESCE(cipher, '') AS "Value" FROM pg_stat_ssl WHERE pid = pg_backend_pid()"#
@@ -96,7 +105,7 @@ impl Link {
 
 /// Returns whether all comma-separated `urls` of Redis, etcd or ZooKeeper require TLS. Those clients
 /// negotiate nothing, so a connection that works has the encryption of its scheme.
-pub(super) fn requires_tls(urls: &str) -> bool {
+pub fn requires_tls(urls: &str) -> bool {
     let mut schemes = urls
         .split(',')
         .filter_map(|url| url.split_once("://"))
@@ -108,7 +117,7 @@ pub(super) fn requires_tls(urls: &str) -> bool {
 }
 
 /// Returns the median milliseconds to overwrite and sync a page in `dir`, as a commit does.
-pub(super) fn fsync_ms(dir: &Path) -> io::Result<f64> {
+pub fn fsync_ms(dir: &Path) -> io::Result<f64> {
     let path = dir.join("fsync-probe");
     std::fs::write(&path, vec![0; SYNCS * PAGE_BYTES])?;
     let mut file = std::fs::File::options().write(true).open(&path)?;
