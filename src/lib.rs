@@ -19,15 +19,6 @@
 #[doc(inline)]
 pub use flashlock_lock as lock;
 
-#[cfg(feature = "service")]
-#[doc(hidden)]
-pub mod cli;
-#[cfg(feature = "service")]
-mod demo;
-
-#[cfg(feature = "service")]
-use self::cli::text::MESSAGES;
-
 /// Compiles the examples in the READMEs.
 #[cfg(all(doctest, feature = "lock-redis"))]
 #[doc = include_str!("../README.md")]

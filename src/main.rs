@@ -1,4 +1,4 @@
-//! The `flashlock` binary. Its logic is in the library, so that it is compiled only once.
+//! The `flashlock` binary. Its logic is in `flashlock-cli`, which is not optimized as the allocator must be.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -7,7 +7,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The hash of the sources' commit, or empty if it is unknown. It is not in the library, which
+/// The hash of the sources' commit, or empty if it is unknown. It is not in a library, which
 /// would then be recompiled after every commit.
 const COMMIT: &str = include!(concat!(env!("OUT_DIR"), "/commit.rs"));
 const SHORT_HASH_LENGTH: usize = 7;
@@ -23,5 +23,5 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
-    flashlock::cli::command::main()
+    flashlock_cli::main()
 }

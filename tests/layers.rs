@@ -5,9 +5,9 @@ use std::path::Path;
 
 use crate::docs::{files, read};
 
-/// Each member of the workspace, and the members that it may use. The root package may use all.
+/// Each member of the workspace, and the members that it may use.
 #[rustfmt::skip]
-const CRATES: [(&str, &[&str]); 10] = [
+const CRATES: [(&str, &[&str]); 11] = [
     ("lock",     &[]),
     ("platform", &[]),
     ("service",  &["lock", "platform"]),
@@ -18,6 +18,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     ("analysis", &["lock", "platform", "service", "lab", "document", "trial"]),
     ("compare",  &["lock", "platform", "service", "lab", "document", "trial", "analysis"]),
     ("verify",   &["lock", "platform", "service", "lab", "document", "trial", "analysis"]),
+    ("cli",      &["platform", "service", "lab", "document", "trial", "analysis", "compare", "verify", "audit"]),
 ];
 
 /// The name of a crate, followed by a path in it.

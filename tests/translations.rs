@@ -15,8 +15,7 @@ const PARENTS: [(&str, Option<&str>); 7] = [
     ("src/analysis", Some("src/trial")),
     ("src/compare", Some("src/analysis")),
     ("src/verify", Some("src/analysis")),
-    // The root package keeps its files in `src/cli`.
-    ("src", Some("src/analysis")),
+    ("src/cli", Some("src/analysis")),
 ];
 /// The code builds the keys of these files from ids.
 const LOOKED_UP: [&str; 2] = ["ids.ftl", "use-cases.ftl"];
@@ -54,16 +53,7 @@ fn defined(file: &Path) -> BTreeSet<Signature> {
 /// Returns the messages that the Rust files of a crate name with the `text!` macro.
 fn used(directory: &str) -> BTreeSet<Signature> {
     let pattern = "text!(";
-    let crate_of = |file: &PathBuf| {
-        PARENTS
-            .iter()
-            .find(|(it, _)| file.starts_with(it))
-            .unwrap()
-            .0
-    };
-    let sources = files(directory.as_ref(), ".rs");
-    let own = sources.iter().filter(|file| crate_of(file) == directory);
-    let code: String = own.map(read).collect();
+    let code: String = files(directory.as_ref(), ".rs").iter().map(read).collect();
     code.match_indices(pattern)
         .filter(|(start, _)| !code[..*start].ends_with(char::is_alphabetic))
         .map(|(start, _)| parse_call(&code[start + pattern.len()..]))
@@ -100,11 +90,6 @@ fn assert_same(left: &BTreeSet<Signature>, right: &BTreeSet<Signature>) {
 }
 
 fn english_files(directory: &str) -> Vec<PathBuf> {
-    let directory = if directory == "src" {
-        "src/cli"
-    } else {
-        directory
-    };
     files(&Path::new(directory).join("text/en"), ".ftl")
 }
 

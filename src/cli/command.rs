@@ -27,14 +27,15 @@ use super::compare::Compare;
 use super::doctor::Doctor;
 use super::help;
 use super::report::{self, new_folder};
-use crate::cli::live_check;
 use crate::demo::Demo;
+use crate::live_check;
 
 /// The exit status of a command that could not run. Status 1 is reserved for a failed check.
 const EXIT_ERROR: u8 = 2;
 
 #[derive(Parser)]
 #[command(
+    name = "flashlock",
     version,
     about = "Compare flash-sale designs on real servers, run a sale, and test your own shop or lock", after_help = help::MAIN
 )]

@@ -8,7 +8,7 @@ use flashlock_lab::{LabError, Node};
 use flashlock_trial::definition::{Conditions, Load, Trial, UNLIMITED_STOCK, Workload};
 use flashlock_trial::journal::{EventKind, Phase, REST};
 use flashlock_trial::record::Record;
-use flashlock_trial::services::{SALE_MAX, Services, count_own_cpu};
+use flashlock_trial::services::{SALE_MAX, count_own_cpu};
 use flashlock_trial::slice::{buy, buy_for, buy_steadily};
 use flashlock_trial::suspension::repeat_if_suspended;
 use tokio::time::{Instant, sleep};

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { Flashlock } from "./process.mjs";
 
 const CONSOLE = "src/service/console";
-const DEMO = "src/demo";
+const DEMO = "src/cli/demo";
 
 function read(...files) {
   return files.map((file) => fs.readFileSync(file, "utf8")).join("\n");
