@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flashlock_lab::Lab;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::server::zookeeper::ZOOKEEPER;
+use flashlock_trial::definition::{Deduction, Design, Front};
 use futures::future::join_all;
 use serde_json::json;
 
@@ -96,15 +97,12 @@ async fn orders_without_a_deduction_raise_the_alarm_of_the_audit() {
 /// The ordinary transaction `lua` deducts only in Redis, and a comparison writes its stock back.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_audit_leaves_the_stock_of_an_ordinary_transaction_alone() {
-    const ID_OF_LUA: &str = "00000000-0000-4000-8000-f1a5410c0c00";
+    let lua = Design::new(Front::Lua, Deduction::InsertOnly);
+    let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", lua.id_byte());
 
     let mut shop = Shop::open("postgres", 1, "--without-jobs").await;
     let activity = &shop
-        .create(
-            "db-conditional-update",
-            &[("tea", 2)],
-            json!({"id": ID_OF_LUA}),
-        )
+        .create("db-conditional-update", &[("tea", 2)], json!({"id": id}))
         .await;
     insert_order_without_deduction(&shop, activity).await;
     let other = &shop.create("db-version", &[("cup", 2)], json!({})).await;

@@ -246,7 +246,11 @@ fn every_link_in_the_page_has_a_target() {
 #[test]
 fn text_from_paths_and_journals_is_escaped() {
     let run = Recorded::new();
-    run.replace(r#""guard":"fence""#, r#""guard":"=<u>|\n[x](y)""#);
+    // The label of a library is the only free text in the name of a subject.
+    run.replace(
+        r#""guard":"fence""#,
+        r#""guard":"=<u>|\n[x](y) on redis","variant":"library""#,
+    );
     run.replace("holder_pause", "<u>");
     run.command(&["report"]);
 
