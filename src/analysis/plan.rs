@@ -16,9 +16,9 @@ use flashlock_trial::definition::{Arrivals, Design, Parameter, RunConditions, Ta
 use serde::{Deserialize, Serialize, Serializer};
 use strum::IntoEnumIterator;
 
-pub use self::file::{NO_DESIGNS, PlanFile};
+pub use self::file::{NO_DESIGNS, Origin, PlanFile};
 pub use self::vary::Vary;
-use crate::requirements::Requirements;
+use crate::requirements::{Requirements, is_zero};
 
 /// The default number of service processes.
 pub const PROCESSES: usize = 2;
@@ -247,8 +247,4 @@ fn serialize_family<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     product.family().serialize(serializer)
-}
-
-pub(crate) fn is_zero(count: &u8) -> bool {
-    *count == 0
 }

@@ -18,7 +18,6 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use strum::IntoEnumIterator;
 
 pub use self::number::COUNT_MAX;
-use crate::plan::is_zero;
 
 pub const EXTRA_STATEMENTS_MAX: u8 = 50;
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -261,6 +260,10 @@ fn server_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String
         }
     }
     Ok(names)
+}
+
+pub(crate) fn is_zero(count: &u8) -> bool {
+    *count == 0
 }
 
 #[cfg(test)]

@@ -49,7 +49,6 @@ pub(crate) use flashlock_trial::DURABILITY_FIELD;
 use flashlock_trial::STAND_IN_FIELD;
 use flashlock_trial::check::Verdict;
 use flashlock_trial::definition::{Design, Subject, Workload};
-use flashlock_trial::fault::FaultPlan;
 use flashlock_trial::metric;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
@@ -73,7 +72,7 @@ pub use self::row::Row;
 pub(crate) use self::significance::{Incomparable, Standing};
 pub(crate) use self::stall::Stall;
 pub(crate) use self::value::Difference;
-use crate::plan::{Plan, PlanFile};
+use crate::plan::{Origin, Plan, PlanFile};
 
 /// Above this share of the cores, work waits for a processor. The kernel uses much of the rest.
 const BUSY_SHARE_MIN: f64 = 0.7;
@@ -91,22 +90,6 @@ pub struct Run {
     pub environment: BTreeMap<String, Facts>,
     /// These are sorted by their [`Group`].
     rows: Vec<Row>,
-}
-
-/// What has produced the rows of a run.
-#[derive(Debug)]
-pub enum Origin {
-    /// A comparison that has ended. Its rows show whether it came to its last stage.
-    Comparison,
-    /// The comparison that this process is running.
-    InProgress,
-    /// A comparison on somebody's deployment that has stopped early.
-    UnfinishedOnTarget,
-    /// A published comparison whose rates are part of the program.
-    BuiltIn,
-    Faults(FaultPlan),
-    /// Another command that writes journals, such as `verify`.
-    Other,
 }
 
 /// Reads the run in `dir`, checks its invariants and computes its metrics.

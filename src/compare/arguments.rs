@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, RangedU64ValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Parser, value_parser};
-use flashlock_analysis::plan::{NO_DESIGNS, Named, Plan, PlanFile, Profile, Servers, Vary};
+use flashlock_analysis::plan::{NO_DESIGNS, Named, Plan, Profile, Servers, Vary};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
@@ -22,7 +22,6 @@ use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 
 use self::sourced::{Sourced, sourced};
 pub(crate) use self::validate::validate;
-use crate::schedule::add_statistics;
 use flashlock_analysis::requirements::EXTRA_STATEMENTS_MAX;
 
 /// The most blocks of a quick run, which only its fast configurations get.
@@ -166,7 +165,7 @@ impl Arguments {
     }
 
     /// Applies the defaults that depend on other options.
-    fn with_defaults(self) -> Result<Plan, clap::Error> {
+    pub(crate) fn with_defaults(self) -> Result<Plan, clap::Error> {
         let invalid = |reason| clap::Error::raw(ErrorKind::ValueValidation, reason);
         let has_named_guards = self.guards.iter().any(|guard| guard.is_named);
         let is_named = |design: &Design| self.ordinary.contains(&design.to_string());
@@ -225,30 +224,6 @@ impl Arguments {
         }
         Ok(plan)
     }
-}
-
-/// Removes those of `options` that only repeat a default. Each is an option with its values, quoted for a shell.
-pub fn without_defaults(mut options: Vec<String>) -> Vec<String> {
-    let Some(plan) = plan_file_of(&options) else {
-        return options;
-    };
-    for index in (0..options.len()).rev() {
-        let option = options.remove(index);
-        if plan_file_of(&options).as_ref() != Some(&plan) {
-            options.insert(index, option);
-        }
-    }
-    options
-}
-
-fn plan_file_of(options: &[String]) -> Option<PlanFile> {
-    let words = shlex::split(&format!("compare {}", options.join(" ")))?;
-    let mut plan = Arguments::try_parse_from(words)
-        .ok()?
-        .with_defaults()
-        .ok()?;
-    add_statistics(&mut plan);
-    Some(PlanFile::of(&plan))
 }
 
 /// Returns the ordinary transactions of a run without `--ordinary`.
@@ -418,20 +393,5 @@ pub(crate) mod tests {
             ..
         } = plan("--database postgres --blocks 25 --time-max-s 240").named;
         assert_eq!([database, blocks, budget], [true; 3]);
-    }
-
-    #[test]
-    fn only_the_options_that_change_the_plan_are_cited() {
-        let options = [
-            "--crowd 64",
-            "--profile standard",
-            "--seed 1",
-            "--stock 200",
-            "--time-max-s 720",
-        ];
-        assert_eq!(
-            without_defaults(options.map(String::from).to_vec()),
-            ["--profile standard", "--seed 1", "--time-max-s 720"]
-        );
     }
 }

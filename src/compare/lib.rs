@@ -9,6 +9,7 @@
 //! run is complete. Within a stage, all strategies share the same service processes.
 
 mod arguments;
+mod command;
 mod deployment;
 mod expiry;
 mod external;
@@ -48,7 +49,8 @@ use flashlock_trial::run_directory::{
 use futures::future::{LocalBoxFuture, try_join, try_join_all};
 use tokio_util::sync::CancellationToken;
 
-pub use self::arguments::{Arguments, InvalidArguments, without_defaults};
+pub use self::arguments::{Arguments, InvalidArguments};
+pub use self::command::without_defaults;
 use self::deployment::{Deployment, journal_file};
 use self::leg::unless_interrupted;
 use self::schedule::{Schedule, add_statistics};

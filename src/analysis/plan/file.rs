@@ -6,7 +6,6 @@ use serde_json::{Map, Value as Json, json};
 
 use super::{PROCESSES, Plan};
 use crate::requirements::Requirements;
-use crate::run::Origin;
 
 /// The value of `--ordinary` that selects no design.
 pub const NO_DESIGNS: &str = "none";
@@ -30,6 +29,22 @@ const DERIVED_FIELDS: [&str; 4] = [
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PlanFile(Map<String, Json>);
+
+/// What has produced the rows of a run.
+#[derive(Debug)]
+pub enum Origin {
+    /// A comparison that has ended. Its rows show whether it came to its last stage.
+    Comparison,
+    /// The comparison that this process is running.
+    InProgress,
+    /// A comparison on somebody's deployment that has stopped early.
+    UnfinishedOnTarget,
+    /// A published comparison whose rates are part of the program.
+    BuiltIn,
+    Faults(FaultPlan),
+    /// Another command that writes journals, such as `verify`.
+    Other,
+}
 
 impl PlanFile {
     pub fn of(plan: &Plan) -> Self {

@@ -4,8 +4,9 @@ use flashlock_document::shell_word;
 use flashlock_trial::run_directory::REQUIREMENTS_FILE;
 use serde_json::Value as Json;
 
+use crate::plan::Origin;
 use crate::report::WithoutDefaults;
-use crate::run::{Origin, Run};
+use crate::run::Run;
 
 /// The field of a fault plan that holds the positional arguments of `flashlock faults`.
 const POSITIONAL_FIELD: &str = "only";

@@ -5,8 +5,9 @@ use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::fault::{Cell, FaultPlan};
 use flashlock_trial::{MATRIX_SECTION, SCENARIOS_FIELD};
 
+use crate::plan::Origin;
 use crate::plan::Servers;
-use crate::run::{Origin, Row, Run};
+use crate::run::{Row, Run};
 
 /// The faults in the matrix of every run that lacks the number.
 const FIRST_FAULTS: &str = "holder_pause long_pause long_work long_work_unrenewed holder_kill \

@@ -1,0 +1,51 @@
+//! Shortens the command that a report cites.
+
+use clap::Parser;
+use flashlock_analysis::plan::PlanFile;
+
+use crate::arguments::Arguments;
+use crate::schedule::add_statistics;
+
+/// Removes those of `options` that only repeat a default. Each is an option with its values, quoted for a shell.
+pub fn without_defaults(mut options: Vec<String>) -> Vec<String> {
+    let Some(plan) = plan_file_of(&options) else {
+        return options;
+    };
+    for index in (0..options.len()).rev() {
+        let option = options.remove(index);
+        if plan_file_of(&options).as_ref() != Some(&plan) {
+            options.insert(index, option);
+        }
+    }
+    options
+}
+
+fn plan_file_of(options: &[String]) -> Option<PlanFile> {
+    let words = shlex::split(&format!("compare {}", options.join(" ")))?;
+    let mut plan = Arguments::try_parse_from(words)
+        .ok()?
+        .with_defaults()
+        .ok()?;
+    add_statistics(&mut plan);
+    Some(PlanFile::of(&plan))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_options_that_change_the_plan_are_cited() {
+        let options = [
+            "--crowd 64",
+            "--profile standard",
+            "--seed 1",
+            "--stock 200",
+            "--time-max-s 720",
+        ];
+        assert_eq!(
+            without_defaults(options.map(String::from).to_vec()),
+            ["--profile standard", "--seed 1", "--time-max-s 720"]
+        );
+    }
+}
