@@ -43,7 +43,7 @@ requirement() {
         awk -F = -v key="$1" 'NF > 1 { is_wanted = $1 ~ "^ *" key " *$" } is_wanted { print tolower($NF) }' | xargs
 }
 
-# This must match `candidates` in src/analysis/advise.
+# This must match `candidates` in src/analysis/requirements.rs.
 read_requirements() {
     [ -f "$requirements" ] || exit 0
     operated=$(requirement servers)

@@ -147,7 +147,7 @@ impl Gate {
         &ADMIT_SCRIPTS[usize::from(shard(self.activity))]
     }
 
-    /// Returns the counts and the reservations. Of a queue, it lists the oldest [`HOLDS_MAX`].
+    /// Returns the counts and the reservations. Of a queue, it lists the oldest `HOLDS_MAX`.
     pub async fn snapshot(&self) -> Result<Snapshot, Refusal> {
         let mut contents = snapshot::read_all(std::slice::from_ref(self))
             .await?

@@ -26,7 +26,7 @@ struct Canvas {
     elements: String,
 }
 
-/// Renders a chart for a page that already includes [`CHART_STYLE`].
+/// Renders a chart for a page that already includes `CHART_STYLE`.
 pub fn inline(chart: &Chart, language: Language) -> String {
     render(chart, "", language)
 }

@@ -61,7 +61,7 @@ pub enum Action {
     Forward,
     /// The server executes it, and the connection closes in place of the response.
     LoseReply,
-    /// The server responds with an error, as [`Fault::Reject`] describes.
+    /// The server responds with an error, as `Fault::Reject` describes.
     Reject,
     /// The connection closes without forwarding it.
     Drop,

@@ -12,7 +12,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order};
 
 impl Store {
-    /// Does what [`Tx::apply`] does, and commits.
+    /// Does what `Tx::apply` does, and commits.
     ///
     /// A booking is one request that commits by itself, so it holds no row lock across a round trip,
     /// and a process that pauses during it blocks nobody in the database. Behind PgBouncer, `COMMIT`

@@ -67,7 +67,7 @@ impl Template {
 }
 
 impl Dialect {
-    /// Returns the dialect of a URL's scheme. Only [`Self::inspect_server`] can distinguish MySQL
+    /// Returns the dialect of a URL's scheme. Only `Self::inspect_server` can distinguish MySQL
     /// from MariaDB.
     pub fn of_url(url: &str) -> Self {
         match url.split(':').next().unwrap_or_default() {

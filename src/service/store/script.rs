@@ -59,7 +59,7 @@ pub(super) enum Stop {
     Error(Refusal),
 }
 
-/// Text as an SQL literal. If it has anything but letters, digits and [`PLAIN_PUNCTUATION`], it is
+/// Text as an SQL literal. If it has anything but letters, digits and `PLAIN_PUNCTUATION`, it is
 /// written in hexadecimal, which needs no escaping but doubles its size.
 pub struct Literal<T>(pub T);
 

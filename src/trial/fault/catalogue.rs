@@ -1,7 +1,7 @@
 //! All faults, in one module per kind of target. To add one, define it there, and list it in that
 //! module's `FAULTS`.
 //!
-//! The arguments of [`cells`] are the profile, the strategies, the guards, the injection point, the
+//! The arguments of `cells` are the profile, the strategies, the guards, the injection point, the
 //! expected outcome, the server's response to the victim, and the explanation.
 //!
 //! The partitions stop the traffic between the leader and its followers without closing a connection. So
