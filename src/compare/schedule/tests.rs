@@ -1,10 +1,12 @@
 //! The trials that options lead to.
 
+use clap::Parser;
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::definition::Variant;
 use strum::IntoEnumIterator;
 
 use super::*;
+use crate::arguments::Arguments;
 use crate::arguments::tests::plan;
 
 pub(super) fn planner(arguments: &str) -> Planner {
@@ -256,19 +258,21 @@ fn all_trials(schedule: &Schedule) -> Vec<Trial> {
 /// A report has only the stored form, in which the load helps to tell the workloads apart.
 #[test]
 fn every_trial_is_read_from_its_journal_as_it_was_scheduled() {
-    for arguments in [
-        "",
-        "--profile standard --vary skus=1,4",
-        "--rate 100 --arrivals stairs",
-        "--lock a redis true",
-        "--requirements ../../examples/batched-sale.toml",
+    let own_sale = Arguments::parse_from(["compare"])
+        .resolve(Some("../../examples/batched-sale.toml".as_ref()));
+    for plan in [
+        plan(""),
+        plan("--profile standard --vary skus=1,4"),
+        plan("--rate 100 --arrivals stairs"),
+        plan("--lock a redis true"),
+        own_sale.ok().unwrap(),
     ] {
-        let trials = all_trials(&Schedule::new(&plan(arguments)));
-        assert!(!trials.is_empty(), "{arguments}");
+        let trials = all_trials(&Schedule::new(&plan));
+        assert!(!trials.is_empty(), "{plan:?}");
         for mut trial in trials {
             let stored: Trial = serde_json::from_value(serde_json::json!(trial)).unwrap();
             trial.conditions.database = trial.conditions.database.family();
-            assert_eq!(stored, trial, "{arguments}");
+            assert_eq!(stored, trial);
         }
     }
 }
