@@ -60,9 +60,6 @@ impl Probe {
             ("src/lib.rs", ""),
             ("src/main.rs", MAIN),
             (".gitignore", "/target"),
-            ("migrations/mysql/0001_empty.sql", ""),
-            ("migrations/postgres/0001_empty.sql", ""),
-            ("migrations/sqlite/0001_empty.sql", ""),
         ] {
             let path = directory.join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
