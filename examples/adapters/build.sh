@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a library, builds its adapter, and prints the path of the program that runs the adapter.
-# The same path with `.reproduce` runs the library's reproductions. For the libraries in java and go, the
+# The same path with `.reproduce` runs the library's reproductions. For a current library, the
 # path with `.compare` runs the adapter for `flashlock compare`: a JVM then has its default compiler and collector.
 # Usage, from the root of the repository: build.sh LIBRARY [VERSION]
 # Exits with 3 if the library cannot be downloaded.
@@ -48,6 +48,8 @@ build_java() {
 build_go() {
   rm -rf "$dir"
   cp -r "$here/go" "$dir"
+  # These releases predate go-redis 9.
+  [[ $1-$version != redsync-4.[0-7].* ]] || rm "$dir/redsync/goredis.go"
   [ -z "$version" ] || go -C "$dir" get "$2@v$version" "./$1" || exit 3
   go -C "$dir" build -buildvcs=false -o "${dir%.d}" "./$1"
   go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" "./reproductions/$1"
@@ -69,8 +71,21 @@ build_older_go() {
   go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" ./reproduction
 }
 
-# Usage: build_python PACKAGE [OTHER_REQUIREMENT…]
+# Installs the release that requirements.txt names, unless there is a version.
+# Usage: build_python PACKAGE ADAPTER_FILE
 build_python() {
+  local requirement=("$1" --constraint "$here/requirements.txt")
+  [ -z "$version" ] || requirement=("$1==$version")
+  rm -rf "$dir"
+  python3 -m pip install --quiet --target "$dir" "${requirement[@]}" || exit 3
+  local run=(env "PYTHONPATH=$dir" python3)
+  write_launcher "$program" "${run[@]}" "$here/$2"
+  write_launcher "$program.reproduce" "${run[@]}" "$here/reproductions/defects.py"
+  write_launcher "$program.compare" "${run[@]}" "$here/$2"
+}
+
+# Usage: build_older_python PACKAGE [OTHER_REQUIREMENT…]
+build_older_python() {
   # aiozk needs Python 3.9 or older.
   local python=$PWD/target/peers/python3.9
   [ -d "$python" ] || micromamba create --yes --quiet --prefix "$python" --override-channels -c conda-forge \
@@ -91,9 +106,10 @@ build_node() {
 }
 
 build_node_redlock() {
-  npm install --silent --no-package-lock --prefix "$here" || exit 3
+  npm install --loglevel=error --no-package-lock --prefix "$here" || exit 3
   write_launcher "$program" node "$here/redlock_adapter.mjs"
   write_launcher "$program.reproduce" env "LIBRARY_DIR=$here" node "$here/reproductions/defects.mjs"
+  write_launcher "$program.compare" node "$here/redlock_adapter.mjs"
 }
 
 # The lock is part of the server. A version builds that server, for use with PATH=PROGRAM.d:$PATH.
@@ -129,6 +145,7 @@ case $library in
   curator) build_java curator CuratorAdapter CuratorDefects ;;
   curator-semaphore) build_java curator CuratorSemaphoreAdapter CuratorSemaphoreDefects ;;
   spring-redis) build_java spring-redis SpringRedisAdapter SpringRedisDefects ;;
+  spring-redis-pubsub) build_java spring-redis SpringRedisPubSubAdapter SpringRedisDefects ;;
   spring-jdbc) build_java spring-jdbc SpringJdbcAdapter SpringJdbcDefects ;;
   spring-jdbc-5) build_java spring-jdbc SpringJdbc5Adapter SpringJdbc5Defects ;;
   shedlock) build_java shedlock ShedLockAdapter ShedLockDefects ;;
@@ -140,12 +157,15 @@ case $library in
   pglock) build_older_go cirello.io/pglock ;;
   rueidis) build_older_go github.com/redis/rueidis ;;
   etcd-rpc) build_etcd_rpc ;;
-  redis-py-without-lua) build_python redis ;;
-  redlock-py) build_python redlock-py ;;
-  aiozk) build_python aiozk ;;
-  etcd3) build_python etcd3 protobuf==3.20.3 ;;
-  sherlock) build_python sherlock 'redis==4.*' ;;
-  python-redis-lock) build_python python-redis-lock 'redis==3.*' ;;
+  redis-py) build_python redis redis_py_adapter.py ;;
+  pottery) build_python pottery pottery_adapter.py ;;
+  kazoo) build_python kazoo kazoo_adapter.py ;;
+  redis-py-without-lua) build_older_python redis ;;
+  redlock-py) build_older_python redlock-py ;;
+  aiozk) build_older_python aiozk ;;
+  etcd3) build_older_python etcd3 protobuf==3.20.3 ;;
+  sherlock) build_older_python sherlock 'redis==4.*' ;;
+  python-redis-lock) build_older_python python-redis-lock 'redis==3.*' ;;
   redis-semaphore) build_node redis-semaphore ioredis@5 ;;
   redis-lock) build_node redis-lock redis@4 ;;
   redis-lock-callbacks) build_node redis-lock redis@3 ;;

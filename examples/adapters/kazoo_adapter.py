@@ -5,7 +5,7 @@ from threading import Event
 
 from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import LockTimeout
-from protocol import Acquire, Attempt, Hold, serve
+from protocol import Acquire, Attempt, Hold, read_hello, report_lease, serve
 
 
 def connect(servers: list[str], lease_s: float) -> KazooClient:
@@ -14,8 +14,18 @@ def connect(servers: list[str], lease_s: float) -> KazooClient:
     return client
 
 
+def session_timeout_s(client: KazooClient, requested_s: float) -> float:
+    """Applies the server's limits to a session timeout, because Kazoo does not keep the negotiated one."""
+    settings = dict(line.split("=", 1) for line in client.command(b"conf").splitlines() if "=" in line)
+    shortest_s = int(settings["minSessionTimeout"]) / 1000
+    longest_s = int(settings["maxSessionTimeout"]) / 1000
+    return min(max(requested_s, shortest_s), longest_s)
+
+
 def start(servers: list[str], lease_s: float) -> Acquire:
     client = connect(servers, lease_s)
+    if read_hello().get("fixed_lease"):
+        report_lease(session_timeout_s(client, lease_s))
 
     def acquire(attempt: Attempt) -> Hold | None:
         lock = client.Lock(f"/kazoo/{attempt.name}")

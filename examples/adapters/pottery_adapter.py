@@ -1,24 +1,17 @@
-"""Pottery's `Redlock`. Run it with `--backend redlock`."""
+"""Pottery's `Redlock`. Run it with `--backend redlock`, `redis` or `redis-sentinel`."""
 
-from collections.abc import Callable
 from importlib.metadata import version
 
 from pottery import Redlock
 from protocol import Acquire, Attempt, Hold, serve
-from redis import Redis
-
-
-def connect(servers: list[str], lease_s: float) -> Callable[[str], Redlock]:
-    """Returns a function that creates the lock for a name."""
-    masters = {Redis.from_url(url) for url in servers}
-    return lambda name: Redlock(key=name, masters=masters, auto_release_time=lease_s)
+from redis_clients import connect
 
 
 def start(servers: list[str], lease_s: float) -> Acquire:
-    create = connect(servers, lease_s)
+    masters = set(connect(servers))
 
     def acquire(attempt: Attempt) -> Hold | None:
-        lock = create(attempt.name)
+        lock = Redlock(key=attempt.name, masters=masters, auto_release_time=lease_s)
         if not lock.acquire(timeout=attempt.wait_s):
             return None
 

@@ -55,12 +55,19 @@ export function blocking(lock) {
  * @param {Record<string, (request: any) => object | Promise<object>>} operations
  * @param {{ lease_ms?: number, settings?: string }} defaults If `flashlock compare` asks for the library's
  *   defaults, `hello` receives this lease in place of the requested one, and its reply gains these fields.
+ *   With `--lease-ms`, the requested lease stays, and is reported. A `lease_ms` in the reply takes precedence.
  */
 export async function serve(operations, defaults = {}) {
-  /** @param {{ defaults?: boolean }} request */
+  /** @param {{ lease_ms: number, defaults?: boolean, fixed_lease?: boolean }} request */
   async function hello(request) {
-    const overrides = request.defaults ? defaults : {};
-    return { ...(await operations.hello({ ...request, ...overrides })), ...overrides };
+    const overrides = request.defaults ? { ...defaults } : {};
+    if (request.fixed_lease) {
+      overrides.lease_ms = request.lease_ms;
+    }
+    /** @type {{ lease_ms?: number }} */
+    const reply = await operations.hello({ ...request, ...overrides });
+    const lease_ms = reply.lease_ms ?? overrides.lease_ms;
+    return { ...reply, ...overrides, lease_ms };
   }
 
   /** @type {typeof operations} */

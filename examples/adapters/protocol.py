@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
+from functools import cache
 from threading import Event, Lock, Thread
 from typing import Any
 
@@ -40,6 +41,20 @@ class Attempt:
 
 Acquire = Callable[[Attempt], "Hold | None"]
 _stdout = Lock()
+# The fields that `report_lease` adds to the reply to hello.
+_reported: Message = {}
+
+
+@cache
+def read_hello() -> Message:
+    """Returns the first request, whose fields include `backend`, and in a comparison `defaults`."""
+    hello: Message = json.loads(sys.stdin.readline())
+    return hello
+
+
+def report_lease(lease_s: float) -> None:
+    """Lets `start` report that another lease is in effect in a comparison, such as one that the server has chosen."""
+    _reported["lease_ms"] = round(lease_s * 1000)
 
 
 def send(message: Message) -> None:
@@ -111,19 +126,20 @@ def serve(
     """Calls `start` with the servers and the lease in seconds, then serves until stdin closes.
 
     `flashlock compare` asks for the library's defaults. `start` then receives `default_lease_s`, if it is
-    given, and the report shows that lease, and `default_settings` in place of `settings`.
+    given and `--lease-ms` is not. The report shows that lease, and `default_settings` in place of `settings`.
     """
-    hello = json.loads(sys.stdin.readline())
+    hello = read_hello()
     lease_s = hello["lease_ms"] / 1000
-    if hello.get("defaults"):
-        if default_lease_s is not None:
-            lease_s = default_lease_s
-            library["lease_ms"] = round(lease_s * 1000)
-        if default_settings is not None:
-            library["settings"] = default_settings
+    if hello.get("fixed_lease"):
+        report_lease(lease_s)
+    elif hello.get("defaults") and default_lease_s is not None:
+        lease_s = default_lease_s
+        report_lease(lease_s)
+    if hello.get("defaults") and default_settings is not None:
+        library["settings"] = default_settings
 
     acquire = start(hello["servers"], lease_s)
-    send({"id": hello["id"], "protocol": 1, **library})
+    send({"id": hello["id"], "protocol": 1, **library, **_reported})
     may_repeat_release = library.get("capabilities", {}).get("repeat_release", False)
     attempts: dict[int, Attempt] = {}
     holds: dict[int, Hold] = {}

@@ -1,25 +1,16 @@
-"""redis-py's `Lock`. Run it with `--backend redis`."""
-
-from collections.abc import Callable
-from typing import Any
+"""redis-py's `Lock`. Run it with `--backend redis` or `redis-sentinel`."""
 
 import redis
 from protocol import Acquire, Attempt, Hold, serve
-from redis.lock import Lock
-
-
-def connect(servers: list[str], lease_s: float, **options: Any) -> Callable[[str], Lock]:
-    """Returns a function that creates the lock for a name."""
-    client = redis.Redis.from_url(servers[0])
-    return lambda name: client.lock(name, timeout=lease_s, **options)
+from redis_clients import connect
 
 
 def start(servers: list[str], lease_s: float) -> Acquire:
-    # The documentation requires this setting if another thread releases the lock.
-    create = connect(servers, lease_s, thread_local=False)
+    client = connect(servers)[0]
 
     def acquire(attempt: Attempt) -> Hold | None:
-        lock = create(attempt.name)
+        # The documentation requires the last setting if another thread releases the lock.
+        lock = client.lock(attempt.name, timeout=lease_s, thread_local=False)
         if not lock.acquire(blocking=attempt.wait_s > 0, blocking_timeout=attempt.wait_s):
             return None
         return Hold(lock.owned, lock.release, extend=lock.reacquire)
@@ -33,5 +24,7 @@ if __name__ == "__main__":
         name="redis-py",
         version=redis.__version__,
         settings="Lock with timeout = lease and thread_local = False",
+        default_settings="Defaults, with a timeout, without which the lock never expires: "
+        "a waiter polls every 100 ms; the lease is not renewed",
         capabilities={"is_held": True, "extend": True, "try_once": True},
     )

@@ -1,5 +1,5 @@
 // node-redlock's `using`, which renews the lock and signals its loss. Run it with
-// `--backend redlock`.
+// `--backend redlock`, `redis` or `redis-sentinel`.
 
 import { readFileSync } from "node:fs";
 import { URL } from "node:url";
@@ -10,6 +10,7 @@ import { connect } from "./redlock_client.mjs";
 /** @type {ReturnType<typeof connect>} */
 let redlock;
 let leaseMs = 0;
+let retriesMax = Infinity;
 const holds = new Map();
 
 /** @param {string} name */
@@ -18,10 +19,14 @@ function versionOf(name) {
   return JSON.parse(readFileSync(manifest, "utf8")).version;
 }
 
-serve({
-  hello({ servers, lease_ms }) {
-    redlock = connect(servers);
+/** @type {Parameters<typeof serve>[0]} */
+const operations = {
+  hello({ backend, servers, lease_ms, defaults }) {
+    redlock = connect(backend, servers);
     leaseMs = lease_ms;
+    if (defaults) {
+      retriesMax = redlock.settings.retryCount;
+    }
     return {
       protocol: 1,
       name: "node-redlock",
@@ -32,7 +37,7 @@ serve({
   },
   acquire: ({ id, name, wait_ms }) =>
     new Promise((resolve, reject) => {
-      const retryCount = Math.floor(wait_ms / redlock.settings.retryDelay);
+      const retryCount = Math.min(retriesMax, Math.floor(wait_ms / redlock.settings.retryDelay));
       // The lock is held until the routine's promise settles.
       const released = redlock.using([name], leaseMs, { retryCount }, (signal) => {
         signal.addEventListener("abort", () => send({ event: "lost", hold: id }));
@@ -50,4 +55,10 @@ serve({
     finish({});
     return released;
   },
+};
+
+serve(operations, {
+  settings:
+    "Defaults, with using(): a waiter tries 11 times, 100 to 300 ms apart; " +
+    "the lease has no default, and is renewed 500 ms before it ends",
 });

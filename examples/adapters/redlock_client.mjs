@@ -1,13 +1,23 @@
 // Sets up node-redlock for its adapter.
 
+import { URL } from "node:url";
 import { Redis } from "ioredis";
 import Redlock from "redlock";
 
+/** @param {string} url */
+function addressOf(url) {
+  const { hostname, port } = new URL(url);
+  return { host: hostname, port: Number(port) };
+}
+
 /**
+ * Uses each independent server, or the one master that the sentinels name.
+ * @param {string} backend
  * @param {string[]} servers
- * @param {Partial<import("redlock").Settings>} settings
  */
-export function connect(servers, settings = {}) {
-  const clients = servers.map((url) => new Redis(url));
-  return new Redlock(clients, settings);
+export function connect(backend, servers) {
+  if (backend === "redis-sentinel") {
+    return new Redlock([new Redis({ name: "flashlock", sentinels: servers.map(addressOf) })]);
+  }
+  return new Redlock(servers.map((url) => new Redis(url)));
 }

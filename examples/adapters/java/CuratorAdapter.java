@@ -39,8 +39,12 @@ public final class CuratorAdapter {
         String servers = String.join(",", kit.servers);
         CuratorFramework client;
         if (kit.defaults) {
-            client = start(CuratorFrameworkFactory.newClient(servers, RETRIES));
-            // The server limits the session timeout to 20 of its ticks.
+            CuratorFrameworkFactory.Builder builder = CuratorFrameworkFactory.builder();
+            if (kit.fixedLease) {
+                builder.sessionTimeoutMs((int) kit.lease.toMillis());
+            }
+            client = start(builder.connectString(servers).retryPolicy(RETRIES).build());
+            // The server keeps the session timeout between 2 and 20 of its ticks.
             kit.reportLease(Duration.ofMillis(client.getZookeeperClient().getZooKeeper().getSessionTimeout()));
         } else {
             client = connect(servers, (int) kit.lease.toMillis());

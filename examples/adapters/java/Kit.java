@@ -262,11 +262,14 @@ public final class Kit {
     public final Duration lease;
     /** Whether the library should run with its default settings, as {@code flashlock compare} requests. */
     public final boolean defaults;
+    /** Whether {@link #lease} applies in spite of {@link #defaults}, as {@code --lease-ms} requests. */
+    public final boolean fixedLease;
 
     private final BufferedReader input =
             new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     private final PrintStream output = new PrintStream(System.out, true, StandardCharsets.UTF_8);
     private final ObjectNode description;
+    private final ObjectNode capabilities;
     private final Map<String, Owner> owners = new HashMap<>();
     private final Map<Long, Hold> holds = new ConcurrentHashMap<>();
     private String defaultSettings;
@@ -279,12 +282,20 @@ public final class Kit {
         servers = List.of(JSON.treeToValue(hello.get("servers"), String[].class));
         lease = Duration.ofMillis(hello.get("lease_ms").asLong());
         defaults = hello.path("defaults").asBoolean();
+        fixedLease = hello.path("fixed_lease").asBoolean();
         description = object().put("id", hello.get("id").asLong()).put("protocol", 1);
+        capabilities = description.putObject("capabilities");
+        if (fixedLease) {
+            reportLease(lease);
+        }
     }
 
-    /** Returns the lease to configure: with {@link #defaults} the library's own, which is then reported. */
+    /**
+     * Returns the lease to configure. With {@link #defaults}, and without {@link #fixedLease}, that is the
+     * library's own, which is then reported.
+     */
     public Duration chooseLease(Duration libraryDefault) {
-        if (!defaults) {
+        if (!defaults || fixedLease) {
             return lease;
         }
         reportLease(libraryDefault);
@@ -326,8 +337,8 @@ public final class Kit {
         return artifact.getProperty("version", "unknown");
     }
 
+    /** Declares capabilities, in addition to those of earlier calls. */
     public Kit capabilities(String... names) {
-        ObjectNode capabilities = description.putObject("capabilities");
         for (String name : names) {
             capabilities.put(name, true);
         }

@@ -6,32 +6,41 @@ import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
-import org.redisson.Redisson;
-import org.redisson.config.Config;
+import org.redisson.api.RedissonClient;
 
-/** lock4j's LockTemplate on Redisson, with a fixed expiry. Run it with {@code --backend redis}. */
+/**
+ * lock4j's LockTemplate on Redisson. It runs on every Redis backend but {@code redlock}. A verification
+ * gives it a fixed expiry, and a comparison its default, which is Redisson's watchdog.
+ */
 public final class Lock4jAdapter {
-    static LockTemplate connect(String url) throws Exception {
-        Config config = new Config();
-        config.useSingleServer().setAddress(url);
+    /** The default {@code expire} of the annotation {@code @Lock4j}. */
+    private static final long NO_FIXED_EXPIRY = -1;
+
+    static LockTemplate createTemplate(RedissonClient client) throws Exception {
         LockTemplate template = new LockTemplate();
         template.setProperties(new Lock4jProperties());
-        template.setExecutors(List.of(new RedissonLockExecutor(Redisson.create(config))));
+        template.setExecutors(List.of(new RedissonLockExecutor(client)));
         template.afterPropertiesSet();
         return template;
     }
 
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
-        LockTemplate template = connect(kit.servers.get(0));
+        LockTemplate template = createTemplate(RedissonAdapter.connect(kit));
+        long expireMs = kit.defaults ? NO_FIXED_EXPIRY : kit.lease.toMillis();
+        if (kit.defaults) {
+            kit.capabilities("renewal");
+        }
         kit.library("lock4j", LockTemplate.class, "On Redisson, with expire = lease")
+                .defaultSettings("Defaults, on Redisson: a waiter subscribes, and also retries when the lease ends; "
+                        + "the lease is renewed every third")
                 .capabilities("owners", "reentrancy", "try_once")
                 .serve(name -> new Kit.Handle() {
                     private final Deque<LockInfo> holds = new ArrayDeque<>();
 
                     @Override
                     public boolean acquire(Duration wait) {
-                        LockInfo hold = template.lock(name, kit.lease.toMillis(), wait.toMillis());
+                        LockInfo hold = template.lock(name, expireMs, wait.toMillis());
                         return hold != null && holds.add(hold);
                     }
 

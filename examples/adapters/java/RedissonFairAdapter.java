@@ -1,7 +1,7 @@
 import org.redisson.Redisson;
 import org.redisson.api.RedissonClient;
 
-/** Redisson's fair lock, with its watchdog. Run it with {@code --backend redis}. */
+/** Redisson's fair lock, with its watchdog. It runs on every Redis backend but {@code redlock}. */
 public final class RedissonFairAdapter {
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();

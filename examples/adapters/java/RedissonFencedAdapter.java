@@ -3,7 +3,7 @@ import java.util.concurrent.TimeUnit;
 import org.redisson.api.RFencedLock;
 import org.redisson.api.RedissonClient;
 
-/** Redisson's RFencedLock, with its watchdog. Run it with {@code --backend redis}. */
+/** Redisson's RFencedLock, with its watchdog. It runs on every Redis backend but {@code redlock}. */
 public final class RedissonFencedAdapter {
     private static final class FencedLock implements Kit.Handle {
         private final RFencedLock lock;

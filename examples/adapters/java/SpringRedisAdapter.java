@@ -1,12 +1,15 @@
+import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
+import org.springframework.data.redis.connection.RedisConnectionFactory;
 import org.springframework.integration.redis.util.RedisLockRegistry;
 
 /**
- * Spring Integration's RedisLockRegistry. Run it with {@code --backend redis}. The argument
- * {@code small-cache} lowers its {@code cacheCapacity}.
+ * Spring Integration's RedisLockRegistry. Run it with {@code --backend redis} or {@code redis-sentinel}.
+ * The argument {@code small-cache} lowers its {@code cacheCapacity}, and {@code read-from} makes Lettuce
+ * follow the sentinels' announcements.
  */
 public final class SpringRedisAdapter {
     private static final int SMALL_CACHE = 100;
@@ -36,21 +39,30 @@ public final class SpringRedisAdapter {
         }
     }
 
+    static RedisLockRegistry createRegistry(Kit kit, RedisConnectionFactory connections) {
+        return new RedisLockRegistry(connections, "locks", kit.chooseLease(DEFAULT_LEASE).toMillis());
+    }
+
+    static void serve(Kit kit, RedisLockRegistry registry, String settings) throws IOException {
+        kit.library("Spring Integration Redis", RedisLockRegistry.class, settings)
+                .capabilities("owners", "reentrancy", "cancel", "try_once")
+                .serve(name -> new RegistryLock(registry, name));
+    }
+
     public static void main(String[] args) throws Exception {
         Kit kit = new Kit();
-        Duration lease = kit.chooseLease(DEFAULT_LEASE);
+        boolean hasReadFrom = List.of(args).contains("read-from");
         RedisLockRegistry registry =
-                new RedisLockRegistry(SpringRedis.connect(kit.servers.get(0)), "locks", lease.toMillis());
-        String settings = "On Lettuce, with expireAfter = lease";
+                createRegistry(kit, hasReadFrom ? SpringRedis.connectWithReadFrom(kit) : SpringRedis.connect(kit));
+        String client = hasReadFrom ? "Lettuce with readFrom = MASTER" : "Lettuce";
+        String settings = "On " + client + ", with expireAfter = lease";
         if (List.of(args).contains("small-cache")) {
             // Old releases lack this method.
             RedisLockRegistry.class.getMethod("setCacheCapacity", int.class).invoke(registry, SMALL_CACHE);
             settings += " and cacheCapacity = " + SMALL_CACHE;
         }
-        kit.library("Spring Integration Redis", RedisLockRegistry.class, settings)
-                .defaultSettings("Defaults, on Lettuce: a waiter queues in its process, and then polls every 100 ms; "
-                        + "the lease is not renewed")
-                .capabilities("owners", "reentrancy", "cancel", "try_once")
-                .serve(name -> new RegistryLock(registry, name));
+        kit.defaultSettings("Defaults, on " + client + ": a waiter queues in its process, and then polls every 100 ms; "
+                + "the lease is not renewed");
+        serve(kit, registry, settings);
     }
 }

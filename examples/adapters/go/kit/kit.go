@@ -23,6 +23,7 @@ type Library struct {
 	Settings     string
 	Capabilities []string
 	// DefaultLease, unless it is zero, replaces the requested lease if UsesDefaults, and is reported.
+	// The option --lease-ms of a comparison overrides it.
 	DefaultLease time.Duration
 	// DefaultSettings, unless it is empty, replaces Settings if UsesDefaults.
 	DefaultSettings string
@@ -52,15 +53,17 @@ type Hold struct {
 type Acquire func(context.Context, Attempt) (*Hold, error)
 
 type request struct {
-	ID       int64    `json:"id"`
-	Op       string   `json:"op"`
-	Servers  []string `json:"servers"`
-	LeaseMs  int64    `json:"lease_ms"`
-	Defaults bool     `json:"defaults"`
-	Name     string   `json:"name"`
-	Owner    string   `json:"owner"`
-	WaitMs   int64    `json:"wait_ms"`
-	Hold     int64    `json:"hold"`
+	ID         int64    `json:"id"`
+	Op         string   `json:"op"`
+	Backend    string   `json:"backend"`
+	Servers    []string `json:"servers"`
+	LeaseMs    int64    `json:"lease_ms"`
+	Defaults   bool     `json:"defaults"`
+	FixedLease bool     `json:"fixed_lease"`
+	Name       string   `json:"name"`
+	Owner      string   `json:"owner"`
+	WaitMs     int64    `json:"wait_ms"`
+	Hold       int64    `json:"hold"`
 }
 
 type message map[string]any
@@ -98,14 +101,30 @@ func UsesDefaults() bool {
 	return readHello().Defaults
 }
 
+// Backend returns the kind of the servers, such as "redis-sentinel". It may be called before Serve.
+func Backend() string {
+	return readHello().Backend
+}
+
+// reportedLease is the lease in the reply to hello, unless it is zero.
+var reportedLease time.Duration
+
+// ReportLease lets the start function of Serve report that another lease is in effect in a comparison,
+// such as one that the server has chosen.
+func ReportLease(actual time.Duration) {
+	reportedLease = actual
+}
+
 // Serve calls start with the servers and the lease, and then serves requests until stdin closes.
 func Serve(library Library, start func(servers []string, lease time.Duration) (Acquire, error)) {
 	hello := readHello()
 	description := library.describe()
 	lease := time.Duration(hello.LeaseMs) * time.Millisecond
-	if hello.Defaults && library.DefaultLease != 0 {
+	if hello.FixedLease {
+		ReportLease(lease)
+	} else if hello.Defaults && library.DefaultLease != 0 {
 		lease = library.DefaultLease
-		description["lease_ms"] = lease.Milliseconds()
+		ReportLease(lease)
 	}
 	if hello.Defaults && library.DefaultSettings != "" {
 		description["settings"] = library.DefaultSettings
@@ -114,6 +133,9 @@ func Serve(library Library, start func(servers []string, lease time.Duration) (A
 	acquire, err := start(hello.Servers, lease)
 	if err != nil {
 		log.Fatal(err)
+	}
+	if reportedLease != 0 {
+		description["lease_ms"] = reportedLease.Milliseconds()
 	}
 	s := &server{
 		acquire: acquire,

@@ -1,4 +1,4 @@
-// The adapter for redsync's Mutex. Run it with `--backend redlock` or `--backend redis`.
+// The adapter for redsync's Mutex. Run it with `--backend redlock`, `redis` or `redis-sentinel`.
 //
 // Early releases ignore the context while they wait. The argument `count-tries` limits their tries instead.
 package main
@@ -25,10 +25,39 @@ const retryDelay = 500 * time.Millisecond
 // defaultLease is the expiry of a mutex without options, which has no constant.
 const defaultLease = 8 * time.Second
 
-// callersMax is the number of concurrent calls in a comparison.
-const callersMax = 16
-
 var countsTries = slices.Contains(os.Args, "count-tries")
+
+// driver is a Redis client on which redsync runs.
+type driver struct {
+	name    string
+	connect func(servers []string) ([]redis.Pool, error)
+}
+
+// redigoDriver works with every release, so a verification uses it unless it needs Sentinel.
+var redigoDriver = driver{"Redigo", connectRedigo}
+
+// documentedDriver is the one in redsync's README. goredis.go sets it, unless build.sh has removed that
+// file for a release that predates go-redis 9.
+var documentedDriver = redigoDriver
+
+func chooseDriver() driver {
+	if kit.UsesDefaults() || kit.Backend() == "redis-sentinel" {
+		return documentedDriver
+	}
+	return redigoDriver
+}
+
+func connectRedigo(servers []string) ([]redis.Pool, error) {
+	if kit.Backend() == "redis-sentinel" {
+		return nil, errors.New("this release of redsync cannot use the Sentinel client of go-redis 9")
+	}
+	var pools []redis.Pool
+	for _, url := range servers {
+		dial := func() (client.Conn, error) { return client.DialURL(url) }
+		pools = append(pools, redigo.NewPool(&client.Pool{MaxIdle: 8, Dial: dial}))
+	}
+	return pools, nil
+}
 
 // isTaken reports whether the last try found the lock taken. Early releases lack the types of these errors.
 func isTaken(err error) bool {
@@ -36,15 +65,9 @@ func isTaken(err error) bool {
 }
 
 func start(servers []string, lease time.Duration) (kit.Acquire, error) {
-	// Redigo keeps no idle connection by default, so an application sizes the pool for its callers.
-	idleMax := 8
-	if kit.UsesDefaults() {
-		idleMax = callersMax
-	}
-	var pools []redis.Pool
-	for _, url := range servers {
-		dial := func() (client.Conn, error) { return client.DialURL(url) }
-		pools = append(pools, redigo.NewPool(&client.Pool{MaxIdle: idleMax, Dial: dial}))
+	pools, err := chooseDriver().connect(servers)
+	if err != nil {
+		return nil, err
 	}
 	locks := redsync.New(pools...)
 
@@ -75,13 +98,14 @@ func main() {
 	if !countsTries {
 		capabilities = append(capabilities, "cancel")
 	}
+	driverName := chooseDriver().name
 	kit.Serve(kit.Library{
 		Name:         "redsync",
 		Module:       "github.com/go-redsync/redsync/v4",
-		Settings:     "Mutex with expiry = lease, on Redigo",
+		Settings:     "Mutex with expiry = lease, on " + driverName,
 		Capabilities: capabilities,
 		DefaultLease: defaultLease,
-		DefaultSettings: "Defaults, on Redigo with 16 idle connections: a waiter tries 32 times, 50 to 250 ms apart; " +
+		DefaultSettings: "Defaults, on " + driverName + ": a waiter tries 32 times, 50 to 250 ms apart; " +
 			"the lease is not renewed",
 	}, start)
 }
