@@ -5,6 +5,7 @@
 #   scripts/compare-libraries.sh --install [OPTION...]   only install the servers and compilers for that run
 #
 # The options are those of `flashlock compare`. LOCKS selects rows by label, as in LOCKS="redisson curator".
+# Without it, the published rows run.
 #
 # The adapters are built in target/peers, below the current directory. A library that cannot be built costs
 # only its row, whose command then prints the reason.
@@ -12,26 +13,46 @@ set -euo pipefail
 
 scripts=$(dirname "$0")
 build_time_max_s=900
+# This is the limit of `flashlock compare`, which would only report it after the builds.
+rows_max=20
 # This is the first release that can download the toolchain that go.mod names.
 go_version_min=1.21
 go_advice='Install a current Go from https://go.dev/dl.'
 
-# Each row has a label, a backend, what builds its adapter, and the adapter's name in build.sh.
-rows() {
+# Each row has a label, a backend, what builds its adapter, the adapter's name in build.sh, and its argument.
+published_rows() {
     cat <<ROWS
-redisson            redis        maven  redisson
-redisson-fair       redis        maven  redisson-fair
-curator             zookeeper    maven  curator
-spring-redis        redis        maven  spring-redis
-spring-jdbc         $sql_backend maven  spring-jdbc
-redsync             redis        go     redsync
-redsync-5           redlock      go     redsync
-etcd-go             etcd         go     etcd-go
-flashlock-redis     redis        cargo
-flashlock-redlock   redlock      cargo
-flashlock-zookeeper zookeeper    cargo
-flashlock-etcd      etcd         cargo
-flashlock-database  $sql_backend cargo
+redisson              redis        maven  redisson
+redisson-fair         redis        maven  redisson-fair
+curator               zookeeper    maven  curator
+spring-redis          redis        maven  spring-redis
+spring-redis-pubsub   redis        maven  spring-redis-pubsub
+spring-jdbc           $sql_backend maven  spring-jdbc
+redsync               redis        go     redsync
+redsync-5             redlock      go     redsync
+etcd-go               etcd         go     etcd-go
+etcd-go-keepalive     etcd         go     etcd-go       keepalive
+flashlock-redis       redis        cargo
+flashlock-redlock     redlock      cargo
+flashlock-zookeeper   zookeeper    cargo
+flashlock-etcd        etcd         cargo
+flashlock-database    $sql_backend cargo
+ROWS
+}
+
+# Adds the rows that run only if LOCKS names them.
+rows() {
+    published_rows
+    cat <<ROWS
+redisson-fenced       redis        maven  redisson-fenced
+curator-semaphore     zookeeper    maven  curator-semaphore
+spring-redis-readfrom redis        maven  spring-redis  read-from
+shedlock              redis        maven  shedlock
+lock4j                redis        maven  lock4j
+redis-py              redis        pip    redis-py
+pottery               redlock      pip    pottery
+kazoo                 zookeeper    pip    kazoo
+node-redlock          redlock      npm    node-redlock
 ROWS
 }
 
@@ -41,6 +62,8 @@ fail() {
 }
 
 has() { command -v "$1" >/dev/null; }
+
+has_pip() { python3 -m pip --version >/dev/null 2>&1; }
 
 # Prints the value of --database among the arguments.
 database_of() {
@@ -60,11 +83,15 @@ select_rows() {
     local labels label wanted
     labels=$(rows | cut -d ' ' -f 1 | xargs)
     read -rd '' -a wanted <<<"${LOCKS-}" || true
+    if [ ${#wanted[@]} = 0 ]; then
+        published_rows
+        return
+    fi
     for label in "${wanted[@]}"; do
         rows | cut -d ' ' -f 1 | grep -Fx -e "$label" >/dev/null ||
             fail "LOCKS has the unknown label \"$label\". Choose from these, separated by spaces: $labels"
     done
-    rows | awk -v wanted=" ${wanted[*]:-$labels} " 'index(wanted, " " $1 " ")'
+    rows | awk -v wanted=" ${wanted[*]} " 'index(wanted, " " $1 " ")'
 }
 
 is_built_by() { awk -v tool="$1" '$3 == tool { found = 1 } END { exit !found }' <<<"$selected"; }
@@ -72,12 +99,18 @@ is_built_by() { awk -v tool="$1" '$3 == tool { found = 1 } END { exit !found }' 
 # Succeeds if $1 is a version of Go that cannot build the adapters.
 is_old_go() { [ -n "$1" ] && ! printf '%s\n' "$go_version_min" "$1" | sort --check=quiet --version-sort; }
 
-# Prints the Debian packages of the compilers that the selected rows lack.
+# Prints the Debian packages of the compilers and package managers that the selected rows lack.
 missing_compilers() {
     local offered
     if is_built_by maven; then
         has javac || echo default-jdk-headless
         has mvn || echo maven
+    fi
+    if is_built_by pip; then
+        has_pip || echo python3-pip
+    fi
+    if is_built_by npm; then
+        has npm || echo npm
     fi
     if is_built_by go && ! has go; then
         offered=$(LC_ALL=C apt-cache policy golang-go 2>/dev/null | sed -n 's/.*Candidate: [0-9]*:\([0-9.]*\).*/\1/p') || true
@@ -102,15 +135,22 @@ install() {
 # Prints why the tool $1 cannot build an adapter, or nothing.
 obstacle_for() {
     local version
-    if [ "$1" = maven ]; then
-        has mvn || echo 'Maven is not installed.'
-        has javac || echo 'A JDK is not installed.'
-    elif has go; then
-        version=$(go version | sed -n 's/^go version go\([0-9.]*\).*/\1/p') || true
-        ! is_old_go "$version" || echo "Go $version is too old for this adapter. $go_advice"
-    else
-        echo "Go is not installed. $go_advice"
-    fi
+    case $1 in
+        maven)
+            has mvn || echo 'Maven is not installed.'
+            has javac || echo 'A JDK is not installed.'
+            ;;
+        pip) has_pip || echo 'Python 3 with pip is not installed.' ;;
+        npm) has npm || echo 'Node.js with npm is not installed.' ;;
+        go)
+            if has go; then
+                version=$(go version | sed -n 's/^go version go\([0-9.]*\).*/\1/p') || true
+                ! is_old_go "$version" || echo "Go $version is too old for this adapter. $go_advice"
+            else
+                echo "Go is not installed. $go_advice"
+            fi
+            ;;
+    esac
 }
 
 # Prints the end of a build's output, without colours and without the advice that follows every error of Maven.
@@ -163,16 +203,16 @@ program_word() {
 
 # Usage: compare FLASHLOCK [OPTION...]
 compare() {
-    local locks=() label backend tool adapter command
+    local locks=() label backend tool adapter argument command
     has "$1" || fail "$1 is not an executable file."
     build_adapters
-    while read -r label backend tool adapter; do
+    while read -r label backend tool adapter argument; do
         if [ "$tool" = cargo ]; then
             command="$(program_word "$1") adapter"
         elif [ -s "target/peers/$adapter.failure" ]; then
             command="sh -c 'cat target/peers/$adapter.failure >&2; exit 1'"
         else
-            command=target/peers/$adapter.compare
+            command="target/peers/$adapter.compare${argument:+ $argument}"
         fi
         locks+=(--lock "$label" "$backend" "$command")
     done <<<"$selected"
@@ -185,6 +225,8 @@ case $database in
     *) sql_backend=postgres ;;
 esac
 selected=$(select_rows)
+count=$(wc -l <<<"$selected")
+[ "$count" -le $rows_max ] || fail "LOCKS names $count rows, but a run has at most $rows_max."
 
 case ${1-} in
     --install) install "${@:2}" ;;
