@@ -4,12 +4,32 @@ use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use flashlock_service::domain::activity::Booking;
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
+use crate::definition::{Trial, UNLIMITED_STOCK};
 use crate::driver::{Buyer, Driver, Schedule};
 use crate::record::Record;
 use crate::services::Services;
+
+/// The work under the lock that may be outstanding. A batch that holds the stock row for longer would make
+/// the next one exceed its lock timeout of 3 s.
+const HELD_WORK_MAX_MS: f64 = 2000.0;
+
+/// Returns how many orders may wait for a batch if each takes `hold_ms`. Without such work, there is no limit.
+pub fn held_orders_max(hold_ms: f64) -> usize {
+    (HELD_WORK_MAX_MS / hold_ms) as usize
+}
+
+/// The clients of async booking do not wait for their orders, so only their number bounds the backlog.
+fn buyers_max(trial: &Trial) -> usize {
+    if trial.booking() == Booking::Async && trial.load.stock == UNLIMITED_STOCK {
+        held_orders_max(trial.conditions.hold_ms)
+    } else {
+        usize::MAX
+    }
+}
 
 /// Lets the buyers from number `first` on buy for the slice's duration, and returns their orders.
 pub fn buy_for<'a>(
@@ -22,7 +42,9 @@ pub fn buy_for<'a>(
         let started = Instant::now();
         // Every client buys at least once, however long it takes to start them all.
         let clients = usize::from(record.trial.load.crowd);
-        let should_continue = |arrived| arrived < clients || started.elapsed() < duration;
+        let buyers_max = buyers_max(&record.trial);
+        let should_continue =
+            |arrived| arrived < clients || (arrived < buyers_max && started.elapsed() < duration);
         drive(
             services,
             record,

@@ -5,6 +5,7 @@ use flashlock_service::domain::activity::Guard;
 use flashlock_trial::definition::{
     CONTROL, Load, Parameter, Purpose, Transactions, Trial, Workload,
 };
+use flashlock_trial::slice::held_orders_max;
 
 use super::Planner;
 
@@ -57,10 +58,11 @@ impl Planner {
             .or(self.plan.conditions.processes)
             .map_or(PROCESSES, usize::from);
         let clients = usize::from(trial.load.crowd) * processes * BATCH_CROWDS_PER_PROCESS;
-        u16::try_from(clients)
-            .unwrap_or(u16::MAX)
-            .min(self.plan.clients_max)
-            .max(trial.load.crowd)
+        let clients = clients
+            .min(self.plan.clients_max.into())
+            .max(trial.load.crowd.into());
+        let hold_ms = (self.plan.conditions.hold_ms).unwrap_or(trial.conditions.hold_ms);
+        clients.min(held_orders_max(hold_ms).max(processes)) as u16
     }
 
     /// Returns the sell-out trials of a block. A reader's own sale has only the control.

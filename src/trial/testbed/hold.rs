@@ -1,4 +1,7 @@
 //! Simulates work inside the critical section, with a trigger that sleeps while the stock is locked.
+//!
+//! The work is per order. Each order of a trial has one unit, so a write sleeps once for each unit that it
+//! deducts, and at least once. Every write of the service and of an ordinary transaction changes the version.
 
 use flashlock_lab::LabError;
 
@@ -8,30 +11,32 @@ use crate::record::Record;
 const POSTGRES_TRIGGERS: &str = "
     CREATE TABLE comparison_delay (activity_id text PRIMARY KEY, s float8);
     CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS
-        'BEGIN PERFORM pg_sleep(s) FROM comparison_delay WHERE activity_id = NEW.activity_id;
+        'BEGIN PERFORM pg_sleep(s * GREATEST(OLD.available - NEW.available, 1))
+            FROM comparison_delay WHERE activity_id = NEW.activity_id;
         RETURN NEW; END';
     CREATE TRIGGER hold BEFORE UPDATE OF available ON activity_sku
-        FOR EACH ROW EXECUTE FUNCTION hold();
+        FOR EACH ROW WHEN (NEW.version <> OLD.version) EXECUTE FUNCTION hold();
     CREATE FUNCTION hold_buckets() RETURNS trigger LANGUAGE plpgsql AS
-        'BEGIN PERFORM pg_sleep(s) FROM comparison_delay
+        'DECLARE units float8 := (SELECT SUM(available) FROM replaced) - (SELECT SUM(available) FROM written);
+        BEGIN PERFORM pg_sleep(s * GREATEST(units, 1)) FROM comparison_delay
             WHERE activity_id IN (SELECT activity_id FROM written);
         RETURN NULL; END';
-    CREATE TRIGGER hold AFTER UPDATE ON stock_bucket REFERENCING NEW TABLE AS written
+    CREATE TRIGGER hold AFTER UPDATE ON stock_bucket REFERENCING OLD TABLE AS replaced NEW TABLE AS written
         FOR EACH STATEMENT EXECUTE FUNCTION hold_buckets();";
 
 /// MySQL has only row triggers, so an order that takes from several buckets sleeps for each.
 const MYSQL_TRIGGERS: &str = "
     CREATE TABLE comparison_delay (activity_id VARCHAR(36) PRIMARY KEY, s DOUBLE)
         CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
-    CREATE PROCEDURE hold(activity VARCHAR(36) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin) BEGIN
+    CREATE PROCEDURE hold(activity VARCHAR(36) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin, units BIGINT) BEGIN
         DECLARE seconds DOUBLE;
         SELECT COALESCE(MAX(s), 0) INTO seconds FROM comparison_delay WHERE activity_id = activity;
-        DO SLEEP(seconds);
+        DO SLEEP(seconds * GREATEST(units, 1));
     END;
     CREATE TRIGGER hold BEFORE UPDATE ON activity_sku FOR EACH ROW
-        IF NEW.version <> OLD.version THEN CALL hold(NEW.activity_id); END IF;
+        IF NEW.version <> OLD.version THEN CALL hold(NEW.activity_id, OLD.available - NEW.available); END IF;
     CREATE TRIGGER hold_buckets BEFORE UPDATE ON stock_bucket FOR EACH ROW
-        CALL hold(NEW.activity_id);";
+        CALL hold(NEW.activity_id, OLD.available - NEW.available);";
 
 /// Creates the triggers in the database at `url`. The service's tables must exist.
 pub(super) async fn install(url: &str) -> Result<(), LabError> {
