@@ -82,6 +82,13 @@ pub struct Plan {
     /// Whether the delays that the run adds by default share their blocks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub interleaves_delays: bool,
+    /// Whether the run leaves out the refusals and the real sales. See [`Self::has_map`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub omits_map: bool,
+    /// The arrival rate of the steady load, once that stage has begun. It skips the rows that sell no faster.
+    /// A run on a target has only [`Self::latency_rate`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steady_rate: Option<f64>,
 
     #[serde(skip)]
     pub named: Named,
@@ -96,6 +103,10 @@ pub struct Named {
     pub strategies: bool,
     /// The default designs yield to the servers that the run has.
     pub ordinary: bool,
+    pub guards: bool,
+    pub booking: bool,
+    /// The default delay yields to a database that has no network.
+    pub delay: bool,
     /// Every configuration then gets that many.
     pub blocks: bool,
     /// The default of `--time-max-s` yields to what a ranking and a p99 need.
@@ -126,10 +137,10 @@ pub struct NamedLock {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Safety, latency, and throughput with and without batching, on loopback and at 1 ms; takes 10 to 12 minutes
+    /// Throughput, latency, safety and outage of five locks and five other designs, at 1 ms; takes up to 5 minutes
     #[default]
     Quick,
-    /// Adds capacity, the whole flow and the optional designs; takes 16 minutes
+    /// Adds the other designs and delays, the refusals, saturation, capacity and the map; takes 17 minutes
     Standard,
     /// Like standard, with narrower confidence intervals; takes an hour
     Thorough,
@@ -214,18 +225,9 @@ impl Plan {
         !self.named.blocks && self.profile == Profile::Quick && self.has_slices()
     }
 
-    /// Returns whether the run leaves out what the decision table and the advice can do without, so that
-    /// it has time for the outages.
-    pub fn favours_outages(&self) -> bool {
-        self.conditions.replicated && self.profile == Profile::Quick
-    }
-
-    /// A run that names no condition shows what a second availability zone would change.
-    pub fn adds_cross_zone_rows(&self) -> bool {
-        self.conditions == RunConditions::default()
-            && self.vary.is_none()
-            && self.database != DatabaseKind::Sqlite
-            && self.is_in_lab()
+    /// Returns whether the run measures what the map and `advise` predict from.
+    pub fn has_map(&self) -> bool {
+        !self.omits_map
     }
 }
 

@@ -66,7 +66,7 @@ impl Compare {
         };
 
         let interrupt = watch_for_interrupts()?;
-        match record_in(&out, compare(plan, &out, &interrupt)).await {
+        match record_in(&out, compare(plan, &out, presentation.lang, &interrupt)).await {
             Ok(()) => {
                 let outcome = report::present(&out, &presentation, without_defaults)?;
                 if self.reports_only {

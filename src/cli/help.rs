@@ -11,7 +11,8 @@ Examples:
 
 pub(super) const COMPARE: &str = "\
 Examples:
-  flashlock compare                               # 10 to 12 minutes
+  flashlock compare                               # ten designs, in five minutes
+  flashlock compare --profile standard            # all designs, and which sale each holds
   flashlock compare --database mysql --rtt-ms 2   # your database and your network
   flashlock compare --replicated                  # with replicas, and through failures
   flashlock compare --requirements sale.toml      # your own sale

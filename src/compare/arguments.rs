@@ -2,32 +2,28 @@
 
 mod locks;
 mod own_sale;
+mod profile;
 mod sourced;
 mod validate;
 
 use std::path::Path;
 use std::time::Duration;
 
-use clap::builder::{PossibleValuesParser, RangedU64ValueParser, TypedValueParser};
+use clap::builder::{
+    EnumValueParser, PossibleValuesParser, RangedU64ValueParser, TypedValueParser,
+};
 use clap::error::ErrorKind;
 use clap::{Parser, value_parser};
 use flashlock_analysis::plan::{NO_DESIGNS, Named, Plan, Profile, Servers, Vary};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
-use flashlock_service::domain::strategy::{Server, StrategyKind};
-use flashlock_trial::definition::{
-    Arrivals, CROSS_ZONE_RTT_MS, Design, Parameter, RunConditions, TargetOptions,
-};
-use flashlock_trial::stats::RANKED_BLOCKS_MIN;
+use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Arrivals, Design, RunConditions, TargetOptions};
 
+pub(crate) use self::profile::{QUICK_DESIGNS, choose_delay, retain_default_ordinary};
 use self::sourced::{Sourced, sourced};
 pub(crate) use self::validate::validate;
 use flashlock_analysis::requirements::EXTRA_STATEMENTS_MAX;
-
-/// The most blocks of a quick run, which only its fast configurations get.
-const SELECTED_BLOCKS_MAX: u16 = 10;
-/// The designs without a lock that accompany the libraries, unless `--ordinary` names others.
-const RIVALS: [Design; 2] = [Design::UPDATE_LAST, Design::BATCH];
 
 /// The arguments that say what to compare, and how.
 #[derive(Parser)]
@@ -35,8 +31,8 @@ pub struct Arguments {
     /// Set of defaults for the other options
     #[arg(long, value_enum, default_value_t)]
     profile: Profile,
-    /// Strategies to compare (default: all that are installed). The first is the baseline, and the
-    /// control no-lock is always included
+    /// Strategies to compare (default: seven in the quick profile, and all in the others or with
+    /// --replicated). The first is the baseline, and the control no-lock is always included
     #[arg(long, value_delimiter = ',')]
     strategies: Vec<StrategyKind>,
     /// Protections against a holder that writes after its lease has expired (lock strategies only)
@@ -44,10 +40,10 @@ pub struct Arguments {
     #[arg(value_parser = sourced(guard_parser()))]
     guards: Vec<Sourced<Guard>>,
     /// When to respond: after the database commit (sync), or after Redis has reserved the stock
-    /// (async, gate strategies only)
-    #[arg(long, value_delimiter = ',')]
-    #[arg(default_value = "sync,async")]
-    booking: Vec<Booking>,
+    /// (async, gate strategies only). The default is both, but sync for the quick profile's own strategies
+    #[arg(long, value_delimiter = ',', value_parser = sourced(EnumValueParser::<Booking>::new()))]
+    #[arg(default_value = "sync,async", hide_default_value = true)]
+    booking: Vec<Sourced<Booking>>,
     /// Maximum number of purchases per critical section; 1 disables batching
     #[arg(long, value_delimiter = ',', value_parser = value_parser!(u16).range(1..=256))]
     #[arg(value_name = "N", default_value = "1,64")]
@@ -110,7 +106,9 @@ pub struct Arguments {
     #[command(flatten)]
     conditions: RunConditions,
     /// Designs to measure as ordinary transactions, which send one statement per round trip. A
-    /// deduction can follow a front, as in flag-buckets (default: 13 designs, or 4 in a quick replicated run, unless --strategies, --rate or --lock is given)
+    /// deduction can follow a front, as in flag-buckets (default: update-last, redis-lock and batch
+    /// in the quick profile, 4 designs with --replicated, and 13 in the other profiles, unless
+    /// --strategies, --rate or --lock is given)
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = design_names())]
     ordinary: Vec<String>,
     /// Number of statements that an ordinary transaction runs in addition for each order, just before its inserts
@@ -126,8 +124,8 @@ pub struct Arguments {
     #[arg(long, value_name = "SECONDS", default_value_t = 15, requires = "lock")]
     #[arg(value_parser = value_parser!(u64).range(1..=60))]
     reply_timeout_s: u64,
-    /// Buyers per second at which each row's latency is measured over 1,000 orders, or 0 to skip that
-    /// (default: 60, or 25 with --lock, and less if a row is too slow)
+    /// Buyers per second at which each row's latency is measured over up to 1,000 orders, or 0 to skip
+    /// that (default: 60, or 25 with --lock, and less if a row is too slow)
     #[arg(long, value_name = "N", value_parser = parse_latency_rate)]
     latency_rate: Option<f64>,
     #[command(flatten)]
@@ -151,36 +149,41 @@ impl Arguments {
 
     /// Resolves the arguments, together with the file of `--requirements`, into the plan of a run.
     pub fn resolve(self, requirements: Option<&Path>) -> Result<Plan, InvalidArguments> {
-        let mut plan = self.with_defaults().map_err(InvalidArguments::Usage)?;
-        if let Some(file) = requirements {
-            own_sale::apply(&mut plan, file).map_err(InvalidArguments::Rejected)?;
+        let mut plan = self.into_plan().map_err(InvalidArguments::Usage)?;
+        match requirements {
+            Some(file) => own_sale::apply(&mut plan, file).map_err(InvalidArguments::Rejected)?,
+            None => profile::apply(&mut plan),
         }
         validate(&plan).map_err(InvalidArguments::Rejected)?;
-
-        // Replicas are in different availability zones, unless the options name a delay.
-        if plan.conditions.replicated && !plan.sets(Parameter::RttMs) {
-            plan.conditions.rtt_ms.get_or_insert(CROSS_ZONE_RTT_MS);
-        }
         Ok(plan)
     }
 
-    /// Applies the defaults that depend on other options.
+    /// Returns the plan of a run without requirements, whether or not its options contradict each other.
     pub(crate) fn with_defaults(self) -> Result<Plan, clap::Error> {
+        let mut plan = self.into_plan()?;
+        profile::apply(&mut plan);
+        Ok(plan)
+    }
+
+    /// Returns the plan without the defaults that depend on other options.
+    fn into_plan(self) -> Result<Plan, clap::Error> {
         let invalid = |reason| clap::Error::raw(ErrorKind::ValueValidation, reason);
-        let has_named_guards = self.guards.iter().any(|guard| guard.is_named);
         let is_named = |design: &Design| self.ordinary.contains(&design.to_string());
-        let mut plan = Plan {
+        Ok(Plan {
             named: Named {
                 database: self.database.is_named,
                 strategies: !self.strategies.is_empty(),
                 ordinary: !self.ordinary.is_empty(),
+                guards: self.guards.iter().any(|guard| guard.is_named),
+                booking: self.booking.iter().any(|booking| booking.is_named),
+                delay: self.conditions.rtt_ms.is_some(),
                 blocks: self.blocks.is_named,
                 budget: self.time_max_s.is_named,
             },
             profile: self.profile,
             strategies: self.strategies,
             guards: self.guards.iter().map(|guard| guard.value).collect(),
-            booking: self.booking,
+            booking: self.booking.iter().map(|booking| booking.value).collect(),
             batch_max: self.batch_max,
             ordinary: Design::all().filter(is_named).collect(),
             locks: locks::parse(&self.lock).map_err(invalid)?,
@@ -206,63 +209,10 @@ impl Arguments {
             seed: self.seed,
             significance_level: None,
             interleaves_delays: false,
-        };
-
-        // The pause scenarios still show what a lock does without a guard.
-        if plan.favours_outages() && !has_named_guards {
-            plan.guards = vec![Guard::Fence];
-        }
-        if !plan.named.ordinary {
-            plan.ordinary = default_ordinary(&plan);
-        }
-        if !plan.locks.is_empty() {
-            focus_on_locks(&mut plan);
-        }
-        retain_default_ordinary(&mut plan);
-        if plan.is_selective() {
-            plan.blocks = SELECTED_BLOCKS_MAX;
-        }
-        Ok(plan)
+            omits_map: false,
+            steady_rate: None,
+        })
     }
-}
-
-/// Returns the ordinary transactions of a run without `--ordinary`.
-fn default_ordinary(plan: &Plan) -> Vec<Design> {
-    if !plan.locks.is_empty() {
-        return RIVALS.to_vec();
-    }
-    if plan.named.strategies || plan.rate.is_some() {
-        return Vec::new();
-    }
-    let has_time_for =
-        |design: &Design| !plan.favours_outages() || (design.is_recipe() && !design.needs_redis());
-    Design::defaults().filter(has_time_for).collect()
-}
-
-/// Makes the run about its locks, as far as the other options leave that open.
-fn focus_on_locks(plan: &mut Plan) {
-    plan.conditions.rtt_ms.get_or_insert(CROSS_ZONE_RTT_MS);
-    if plan.named.strategies {
-        return;
-    }
-    plan.strategies = vec![StrategyKind::NoLock];
-    if !plan.named.blocks {
-        plan.blocks = RANKED_BLOCKS_MIN as u16;
-        plan.named.blocks = true;
-    }
-}
-
-/// Drops the ordinary transactions that would add a server to the run, unless they were named.
-pub(crate) fn retain_default_ordinary(plan: &mut Plan) {
-    if plan.named.ordinary {
-        return;
-    }
-    let subjects = plan.subjects();
-    let mut servers = subjects.iter().map(|strategy| strategy.spec().server);
-    let has_redis = servers.any(|server| server == Some(Server::Redis));
-    let can_run = can_run_ordinary(plan);
-    plan.ordinary
-        .retain(|design| can_run && (has_redis || !design.needs_redis()));
 }
 
 fn can_run_ordinary(plan: &Plan) -> bool {
@@ -309,47 +259,6 @@ pub(crate) mod tests {
 
     pub(crate) fn plan(arguments: &str) -> Plan {
         try_plan(arguments).unwrap()
-    }
-
-    #[test]
-    fn replicas_are_a_millisecond_apart_unless_the_options_name_a_delay() {
-        for (arguments, rtt_ms) in [
-            ("", None),
-            ("--replicated", Some(1.0)),
-            ("--replicated --rtt-ms 0", Some(0.0)),
-            ("--replicated --vary rtt_ms=2", None),
-        ] {
-            assert_eq!(plan(arguments).conditions.rtt_ms, rtt_ms, "{arguments}");
-        }
-    }
-
-    #[test]
-    fn a_quick_replicated_run_loads_unguarded_locks_only_on_request() {
-        assert_eq!(plan("--replicated").guards, [Guard::Fence]);
-        assert_eq!(plan("--replicated --guards none").guards, [Guard::None]);
-    }
-
-    #[test]
-    fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
-        let names: Vec<_> = Design::all().map(|it| it.to_string()).collect();
-        for (arguments, count) in [
-            ("", 13),
-            ("--database mysql --vary skus=1,4", 13),
-            ("--strategies etcd", 0),
-            (
-                &format!("--strategies etcd --ordinary {}", names.join(",")),
-                26,
-            ),
-            ("--ordinary none", 0),
-            ("--replicated", 4),
-            ("--replicated --ordinary update-last", 1),
-            ("--replicated --profile standard", 13),
-            ("--rate 100", 0),
-            ("--database sqlite", 0),
-            ("--target http://127.0.0.1:1", 0),
-        ] {
-            assert_eq!(plan(arguments).ordinary.len(), count, "{arguments}");
-        }
     }
 
     #[test]

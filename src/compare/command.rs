@@ -4,7 +4,7 @@ use clap::Parser;
 use flashlock_analysis::plan::PlanFile;
 
 use crate::arguments::Arguments;
-use crate::schedule::add_statistics;
+use crate::schedule::describe_choices;
 
 /// Removes those of `options` that only repeat a default. Each is an option with its values, quoted for a shell.
 pub fn without_defaults(mut options: Vec<String>) -> Vec<String> {
@@ -26,7 +26,7 @@ fn plan_file_of(options: &[String]) -> Option<PlanFile> {
         .ok()?
         .with_defaults()
         .ok()?;
-    add_statistics(&mut plan);
+    describe_choices(&mut plan);
     Some(PlanFile::of(&plan))
 }
 

@@ -27,6 +27,7 @@ use flashlock_trial::topology::{Server, Service, Topology, sqlite_url};
 use uuid::Uuid;
 
 use super::external;
+use super::schedule::Schedule;
 use super::tables::Tables;
 
 /// The connections that a comparison may need without any locks.
@@ -61,6 +62,7 @@ impl Deployment {
     /// Starts everything, and adds its description to `environment` in `out`.
     pub(super) async fn start(
         plan: &Plan,
+        schedule: &Schedule,
         out: &Path,
         mut environment: Environment,
     ) -> Result<Self, LabError> {
@@ -73,7 +75,7 @@ impl Deployment {
         }
 
         let lab = Arc::new(Lab::new()?);
-        let topology = topology(plan, out)?;
+        let topology = topology(plan, schedule, out)?;
         if plan.servers == Servers::Config {
             // This comes before the services start, because they create tables and run jobs.
             let url = value_of(&topology.external, DATABASE_URL);
@@ -312,7 +314,7 @@ fn link(testbed: &Testbed) -> io::Result<Option<Link>> {
         .transpose()
 }
 
-fn topology(plan: &Plan, out: &Path) -> io::Result<Topology> {
+fn topology(plan: &Plan, schedule: &Schedule, out: &Path) -> io::Result<Topology> {
     let mut topology = Topology {
         services: vec![Service::default(); plan.processes()],
         has_latency: plan.conditions.rtt_ms > Some(0.0),
@@ -337,7 +339,8 @@ fn topology(plan: &Plan, out: &Path) -> io::Result<Topology> {
         }
     }
     if let Some(database) = topology.servers.first_mut() {
-        make_room_for_locks(database, plan);
+        let rows = schedule.locks.rows.len() + schedule.crashes.rows.len();
+        make_room_for(rows, database, plan);
     }
     if plan.conditions.replicated {
         topology.replicate();
@@ -350,9 +353,9 @@ fn topology(plan: &Plan, out: &Path) -> io::Result<Topology> {
     Ok(topology)
 }
 
-/// Raises the database's limit of connections, because the processes of all locks stay connected.
-fn make_room_for_locks(database: &mut Server, plan: &Plan) {
-    let processes = plan.lock_row_count() * plan.processes();
+/// Raises the database's limit of connections, because `rows` have processes of their own that stay connected.
+fn make_room_for(rows: usize, database: &mut Server, plan: &Plan) {
+    let processes = rows * plan.processes();
     if processes == 0 {
         return;
     }

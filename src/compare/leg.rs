@@ -66,10 +66,10 @@ impl Leg {
     }
 
     pub(super) fn progress(&self, stage: Text, steps: usize) -> Progress {
-        if self.has_latency {
-            Progress::start(text!("progress-delayed", stage = stage), steps)
-        } else {
+        if self.suffix.is_empty() {
             Progress::start(stage, steps)
+        } else {
+            Progress::start(text!("progress-delayed", stage = stage), steps)
         }
     }
 }

@@ -3,10 +3,10 @@
 //! [`Arguments`] resolve to a [`Plan`]. [`compare`] narrows that to what can run on this machine, chooses all
 //! trials in `schedule`, and hands each stage its own. It writes journals, and knows nothing of reports.
 //!
-//! Sell-out trials check safety, slices measure orders and refusals per second, and the finalists are
-//! driven to saturation. Depending on the options, whole-flow trials, latency trials, and the spike or the
-//! reader's own sale follow, and then the libraries of `--lock` and the steady load. Faults and expiry trials come last, which is how a report knows that a
-//! run is complete. Within a stage, all strategies share the same service processes.
+//! Sell-out trials check safety, and slices measure orders per second. Depending on the profile and the options,
+//! refusals, saturation, whole-flow trials, latency trials, and the spike or the reader's own sale follow, and then
+//! the libraries of `--lock`, the steady load and the crashes. Faults and expiry trials come last, which is how a
+//! report knows that a run is complete. Within a stage, all strategies share the same service processes.
 
 mod arguments;
 mod command;
@@ -18,6 +18,7 @@ mod latency;
 mod leg;
 mod locks;
 mod pause;
+mod preview;
 mod refusals;
 mod saturation;
 mod schedule;
@@ -34,8 +35,7 @@ use std::sync::Arc;
 use flashlock_analysis::plan::{Plan, PlanFile, Servers};
 use flashlock_document::catalogue;
 use flashlock_document::progress::{Progress, announce};
-use flashlock_document::text::Catalogue;
-use flashlock_document::text::text;
+use flashlock_document::text::{Catalogue, Language, text};
 use flashlock_lab::LabError;
 use flashlock_lab::usage::{INTERFERENCE_PERCENT_MAX, Usage};
 use flashlock_service::domain::strategy::Family;
@@ -53,7 +53,7 @@ pub use self::arguments::{Arguments, InvalidArguments};
 pub use self::command::without_defaults;
 use self::deployment::{Deployment, journal_file};
 use self::leg::unless_interrupted;
-use self::schedule::{Schedule, add_statistics};
+use self::schedule::{Schedule, describe_choices};
 use self::selection::{fit_to_open_files, select_installed, select_offered};
 use self::stages::Comparison;
 
@@ -67,13 +67,15 @@ static MESSAGES: Catalogue = catalogue!(["compare.ftl"], Some(&flashlock_analysi
 pub fn compare<'a>(
     plan: Plan,
     out: &'a Path,
+    language: Language,
     interrupt: &'a CancellationToken,
 ) -> LocalBoxFuture<'a, Result<(), LabError>> {
     Box::pin(async move {
         if plan.is_in_lab() {
             warn_if_busy().await;
         }
-        let mut comparison = unless_interrupted(interrupt, start(plan, out, interrupt)).await?;
+        let mut comparison =
+            unless_interrupted(interrupt, start(plan, out, language, interrupt)).await?;
 
         // Servers that the lab did not start would count as other processes.
         let usage = Usage::start().filter(|_| comparison.plan.servers == Servers::Lab);
@@ -121,13 +123,14 @@ async fn warn_if_busy() {
 async fn start<'a>(
     mut requested: Plan,
     out: &'a Path,
+    language: Language,
     interrupt: &'a CancellationToken,
 ) -> Result<Comparison<'a>, LabError> {
     open_files::raise_limit();
     fit_to_open_files(&mut requested)?;
     if let Some(target) = requested.target.clone() {
         select_offered(&mut requested, &target).await?;
-        return deploy(requested, out, Environment::new(), interrupt).await;
+        return deploy(requested, out, language, Environment::new(), interrupt).await;
     }
 
     // Each failure rules out one more server, so this loop ends.
@@ -135,7 +138,8 @@ async fn start<'a>(
     loop {
         let mut plan = requested.clone();
         select_installed(&mut plan, &mut selection)?;
-        match record_in(out, deploy(plan, out, selection.environment(), interrupt)).await {
+        let deploying = deploy(plan, out, language, selection.environment(), interrupt);
+        match record_in(out, deploying).await {
             Ok(comparison) => return Ok(comparison),
             Err(error) => selection.note_failure(error)?,
         }
@@ -146,10 +150,11 @@ async fn start<'a>(
 async fn deploy<'a>(
     mut plan: Plan,
     out: &'a Path,
+    language: Language,
     mut environment: Environment,
     interrupt: &'a CancellationToken,
 ) -> Result<Comparison<'a>, LabError> {
-    add_statistics(&mut plan);
+    describe_choices(&mut plan);
     let schedule = Schedule::new(&plan);
     let faults = schedule.faults.as_ref();
     environment.extend(faults.map(|faults| planned_scenarios(faults.cells.len())));
@@ -165,7 +170,7 @@ async fn deploy<'a>(
     }
 
     let progress = Progress::start(text!("progress-starting"), 1);
-    let deployment = Deployment::start(&plan, out, environment).await?;
+    let deployment = Deployment::start(&plan, &schedule, out, environment).await?;
     progress.advance();
     progress.finish();
     Ok(Comparison {
@@ -174,6 +179,7 @@ async fn deploy<'a>(
         out,
         deployment,
         interrupt,
+        language,
     })
 }
 

@@ -5,9 +5,10 @@
 //! | `configurations` | The strategies with their settings, the variants and the ordinary transactions |
 //! | `trials` | The sell-out, whole-flow, pause and expiry trials, and the reader's own sale |
 //! | `slices` | The slices that measure orders and refusals per second |
-//! | `spike`, `locks`, `steady` | The trials of those stages, some of which depend on earlier results |
+//! | `spike`, `locks`, `steady`, `crashes` | The trials of those stages, some of which depend on earlier results |
 
 mod configurations;
+mod crashes;
 mod locks;
 mod slices;
 mod spike;
@@ -37,6 +38,8 @@ pub(crate) use self::steady::{STEADY_BLOCKS, STEADY_BUYERS, SteadyLoad};
 pub(crate) struct Schedule {
     /// The time for the legs and the reader's own sale.
     pub budget: Duration,
+    /// The time after which the steady load starts only the blocks that it cannot do without.
+    pub time_max: Duration,
     /// Whether the budget may skip even the trials that a ranking and a p99 need.
     pub is_budget_strict: bool,
     pub legs: Vec<LegTrials>,
@@ -45,6 +48,8 @@ pub(crate) struct Schedule {
     pub spike: Spike,
     pub locks: LockTable,
     pub steady: Option<SteadyLoad>,
+    /// The rows whose process is killed, in a run without a table of locks.
+    pub crashes: LockTable,
     /// The configurations of the pause and expiry trials.
     pub defaults: Vec<Trial>,
     /// `None` unless a proxy can hold requests.
@@ -60,17 +65,11 @@ pub(crate) struct LegTrials {
     pub slices: Option<Slices>,
     /// The slices of refusals of each block.
     pub refusals: Vec<Vec<Trial>>,
-    /// The configurations that are driven to saturation.
-    pub saturated: Option<Saturated>,
+    /// Whether the finalists and the batched strategies are driven to saturation.
+    pub saturates: bool,
     pub flows: Vec<Trial>,
     /// The number of times that the finalists' capacity and latency are measured.
     pub capacity_blocks: u16,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Saturated {
-    Finalists,
-    FinalistsAndBatched,
 }
 
 /// The fault scenarios with which a comparison ends.
@@ -84,25 +83,29 @@ impl Schedule {
     pub(crate) fn new(plan: &Plan) -> Self {
         let planner = Planner::new(plan);
         let reserved = planner.spike_time() + planner.steady_time();
+        let time_max = Duration::from_secs(plan.time_max_s);
         Self {
-            budget: Duration::from_secs(plan.time_max_s).saturating_sub(reserved),
+            budget: time_max.saturating_sub(reserved),
+            time_max,
             is_budget_strict: plan.named.budget,
             legs: planner.legs(),
             own_sales: planner.own_sales(),
             spike: planner.spike(),
             locks: planner.lock_table(),
             steady: planner.steady_load(),
+            crashes: planner.crashes(),
             defaults: planner.defaults(),
             faults: planner.faults(),
         }
     }
 }
 
-/// Records in `plan` what a report must know about the choice of trials to test their differences.
-pub(crate) fn add_statistics(plan: &mut Plan) {
+/// Records in `plan` what a report must know about the choice of trials.
+pub(crate) fn describe_choices(plan: &mut Plan) {
     let planner = Planner::new(plan);
     plan.significance_level = plan.is_selective().then(|| planner.significance_level());
     plan.interleaves_delays = !planner.fitting_slices(0).is_empty();
+    plan.omits_map = planner.omits_map();
 }
 
 /// Has the rules that choose trials. The same plan always gives the same trials, in the same order.
@@ -126,32 +129,19 @@ impl Planner {
 
     fn leg(&self, has_latency: bool) -> LegTrials {
         let plan = &self.plan;
-        // The summary then rests on the other leg, which therefore gets most of the time.
-        let is_brief = !has_latency && plan.adds_cross_zone_rows() && plan.is_selective();
-        let slice_blocks = if is_brief {
-            RANKED_BLOCKS_MIN as u16
-        } else {
-            plan.blocks
-        };
-
+        // More clients would fill the batches of a run with `--hold-ms` beyond the statement timeouts.
         let saturates = self.is_ranked()
-            && !is_brief
-            && !plan.favours_outages()
-            && !plan.sets(Parameter::Crowd);
-        let saturated = match plan.profile {
-            Profile::Quick => Saturated::Finalists,
-            Profile::Standard | Profile::Thorough => Saturated::FinalistsAndBatched,
-        };
+            && plan.profile != Profile::Quick
+            && !plan.sets(Parameter::Crowd)
+            && !plan.sets(Parameter::HoldMs);
         LegTrials {
             has_latency,
             sell_outs: (0..self.sell_out_blocks())
                 .map(|block| in_leg(self.sell_outs(block), has_latency))
                 .collect(),
-            slices: plan
-                .has_slices()
-                .then(|| self.slices_of_leg(slice_blocks, has_latency)),
+            slices: plan.has_slices().then(|| self.slices_of_leg(has_latency)),
             refusals: self.refusals_of_leg(has_latency),
-            saturated: saturates.then_some(saturated),
+            saturates,
             flows: in_leg(self.flows(), has_latency),
             capacity_blocks: plan.capacity_blocks,
         }
@@ -160,6 +150,28 @@ impl Planner {
     /// Returns whether the run has enough blocks of slices for a ranking.
     fn is_ranked(&self) -> bool {
         self.plan.has_slices() && usize::from(self.plan.blocks) >= RANKED_BLOCKS_MIN
+    }
+
+    /// Returns whether the run measures 1 and 3 ms as well as loopback, because its options name no condition.
+    fn adds_cross_zone_rows(&self) -> bool {
+        let plan = &self.plan;
+        plan.conditions == RunConditions::default()
+            && plan.vary.is_none()
+            && plan.database != DatabaseKind::Sqlite
+            && plan.is_in_lab()
+    }
+
+    /// Returns whether the run has slices of refusals, unless its profile leaves them out. A sweep, a target
+    /// and an open loop take that rate from their sell-out trials.
+    fn needs_refusal_slices(&self) -> bool {
+        self.plan.has_slices() && self.plan.vary.is_none() && self.plan.target.is_none()
+    }
+
+    /// A replicated run always measures refusals, because `advise` has the rates of such runs built in.
+    fn omits_map(&self) -> bool {
+        self.plan.profile == Profile::Quick
+            && !self.plan.conditions.replicated
+            && self.needs_refusal_slices()
     }
 
     /// Returns the error rate of each test that compares one configuration with all others.
@@ -182,7 +194,7 @@ impl Planner {
             scenarios.only.extend(outage::names());
         }
         let mut conditions = plan.conditions;
-        if plan.adds_cross_zone_rows() && plan.has_slices() {
+        if self.adds_cross_zone_rows() && plan.has_slices() {
             conditions.rtt_ms = Some(CROSS_ZONE_RTT_MS);
         }
         Some(Faults {

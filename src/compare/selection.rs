@@ -9,7 +9,7 @@ use flashlock_trial::installed::Selection;
 use flashlock_trial::open_files;
 use flashlock_trial::remote::Remote;
 
-use super::arguments::{retain_default_ordinary, validate};
+use super::arguments::{choose_delay, retain_default_ordinary, validate};
 use super::deployment::required_servers;
 
 /// Lowers the clients to the limit of open files. Fails if that would change the values of a sweep.
@@ -38,11 +38,16 @@ pub(super) fn select_installed(plan: &mut Plan, selection: &mut Selection) -> Re
             selection.require(plan.database.server().as_slice())?;
         }
     }
-    let has_candidates = plan.own_sale.is_some() && plan.servers == Servers::Lab;
-    if has_candidates && !plan.named.strategies {
-        selection.retain_runnable(&mut plan.strategies)?;
-    } else if plan.servers == Servers::Lab {
-        selection.narrow(&mut plan.database, &mut plan.strategies);
+    if plan.servers == Servers::Lab && !plan.named.strategies {
+        if plan.own_sale.is_none() && plan.locks.is_empty() {
+            plan.database = selection.database_or_fallback(plan.database);
+            choose_delay(plan);
+        }
+        if plan.strategies.is_empty() {
+            plan.strategies = selection.strategies();
+        } else {
+            selection.retain_runnable(&mut plan.strategies)?;
+        }
     }
     retain_default_ordinary(plan);
     if plan.servers == Servers::Lab {
@@ -56,11 +61,11 @@ pub(super) async fn select_offered(plan: &mut Plan, target: &Target) -> Result<(
     let mut offered = Remote::new(target)?.strategies().await?;
     offered.retain(|strategy| *strategy != StrategyKind::NoLock);
 
-    if plan.own_sale.is_some() {
+    if plan.strategies.is_empty() {
+        plan.strategies.clone_from(&offered);
+    } else if plan.own_sale.is_some() || !plan.named.strategies {
         plan.strategies
             .retain(|strategy| offered.contains(strategy));
-    } else if plan.strategies.is_empty() {
-        plan.strategies.clone_from(&offered);
     }
     if plan.strategies.is_empty() || !plan.strategies.iter().all(|it| offered.contains(it)) {
         let names: Vec<&str> = offered.iter().map(Into::into).collect();

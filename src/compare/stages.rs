@@ -3,17 +3,19 @@
 //! Trials without added latency run first, and then those with it. Each such *leg* has services of
 //! its own, and an equal share of the time that is left.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use flashlock_analysis::advise::follow_up;
-use flashlock_analysis::plan::Plan;
+use flashlock_analysis::plan::{Plan, PlanFile};
 use flashlock_analysis::run::{self, Run};
 use flashlock_document::progress::Progress;
-use flashlock_document::text::{Text, text};
+use flashlock_document::text::{Language, Text, text};
 use flashlock_lab::LabError;
 use flashlock_trial::definition::Trial;
 use flashlock_trial::record::Record;
+use flashlock_trial::run_directory::write_plan;
 use flashlock_trial::services::Limits;
 use flashlock_trial::statements::Counting;
 use flashlock_trial::suspension::repeat_if_suspended;
@@ -23,9 +25,10 @@ use tokio_util::sync::CancellationToken;
 use super::deployment::{Deployment, Site, write_block};
 use super::leg::{Leg, unless_interrupted};
 use super::locks::Applications;
-use super::schedule::{LegTrials, Saturated, Schedule, Spike};
+use super::schedule::{LegTrials, Schedule, Spike};
+use super::steady::Steady;
 use super::throughput::Throughput;
-use super::{flow, latency, refusals, saturation, slice, steady};
+use super::{flow, latency, preview, refusals, saturation, slice};
 
 /// The share of a leg for sell-out trials and slices, if only refusals and saturation follow.
 const THROUGHPUT_SHARE: f64 = 0.8;
@@ -43,6 +46,7 @@ pub(super) struct Comparison<'a> {
     pub out: &'a Path,
     pub deployment: Deployment,
     pub interrupt: &'a CancellationToken,
+    pub language: Language,
 }
 
 impl Comparison<'_> {
@@ -74,15 +78,14 @@ impl Comparison<'_> {
         );
         self.run_sales(sales, text!("progress-spike")).await?;
 
-        let applications = self
-            .unless_interrupted(self.run_locks_and_steady_load())
-            .await?;
+        let last_stages = self.run_locks_and_steady_load(started + schedule.time_max);
+        let applications = self.unless_interrupted(last_stages).await?;
         let is_first_leg_delayed = legs.first().is_some_and(|leg| leg.has_latency);
         self.deployment.reroute(is_first_leg_delayed).await?;
         Ok(applications)
     }
 
-    async fn run_locks_and_steady_load(&self) -> Result<Applications, LabError> {
+    async fn run_locks_and_steady_load(&self, deadline: Instant) -> Result<Applications, LabError> {
         let site = Site {
             plan: &self.plan,
             out: self.out,
@@ -91,9 +94,31 @@ impl Comparison<'_> {
         let mut applications = Applications::start(site, &self.schedule.locks).await?;
         applications.measure(&self.schedule.locks).await?;
         if let Some(load) = &self.schedule.steady {
-            steady::run(site, load, &mut applications).await?;
+            let results = run::load_in_progress(self.out)?;
+            let rows = [load.rows.clone(), applications.rows()].concat();
+            preview::print(&results, &rows, self.language);
+
+            let steady = Steady::new(site, load, rows, &results);
+            self.record_steady_rate(steady.rate)?;
+            steady.run(&mut applications, deadline).await?;
+        }
+        if !self.schedule.crashes.rows.is_empty() {
+            applications = Applications::start(site, &self.schedule.crashes).await?;
         }
         Ok(applications)
+    }
+
+    /// Without the rate, a report could not tell which rows were too slow for the steady load.
+    fn record_steady_rate(&self, rate: f64) -> io::Result<()> {
+        // A target's plan is marked as unfinished, and its rate is always one that the options name.
+        if self.plan.target.is_some() {
+            return Ok(());
+        }
+        let plan = Plan {
+            steady_rate: Some(rate),
+            ..self.plan.clone()
+        };
+        write_plan(self.out, &PlanFile::of(&plan))
     }
 
     /// Returns the rates so far, unless no later trial depends on this leg.
@@ -118,12 +143,12 @@ impl Comparison<'_> {
             self.run_sell_outs(leg, &trials.sell_outs, share).await?;
         }
 
-        let is_ranked = trials.saturated.is_some() || trials.capacity_blocks > 0;
+        let is_ranked = trials.saturates || trials.capacity_blocks > 0;
         let results = is_ranked
             .then(|| run::load_in_progress(self.out))
             .transpose()?;
-        if let Some((saturated, results)) = trials.saturated.zip(results.as_ref()) {
-            self.run_saturation(leg, saturated, results).await?;
+        if let Some(results) = results.as_ref().filter(|_| trials.saturates) {
+            self.run_saturation(leg, results).await?;
         }
 
         if let Some(local) = &self.deployment.local
@@ -213,23 +238,15 @@ impl Comparison<'_> {
         self.deployment.count_statements(Counting::Off).await
     }
 
-    async fn run_saturation(
-        &self,
-        leg: &Leg,
-        saturated: Saturated,
-        results: &Run,
-    ) -> Result<(), LabError> {
+    async fn run_saturation(&self, leg: &Leg, results: &Run) -> Result<(), LabError> {
         let finalists = leg.contenders(follow_up::finalists(results));
-        let mut contenders = finalists.clone();
-        if saturated == Saturated::FinalistsAndBatched {
-            let mut others = leg.contenders(follow_up::batched(results));
-            others.retain(|it| {
-                finalists
-                    .iter()
-                    .all(|finalist| finalist.trial.name() != it.trial.name())
-            });
-            contenders.extend(others);
-        }
+        let mut others = leg.contenders(follow_up::batched(results));
+        others.retain(|it| {
+            finalists
+                .iter()
+                .all(|finalist| finalist.trial.name() != it.trial.name())
+        });
+        let contenders = [finalists.as_slice(), &others].concat();
         if contenders.is_empty() {
             return Ok(());
         }

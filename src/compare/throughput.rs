@@ -20,9 +20,8 @@ use super::slice;
 /// The tables are emptied after this many blocks of slices. Otherwise a longer run would measure a
 /// larger database.
 const BLOCKS_PER_RESET: u16 = 25;
-/// A slice lasts until each client has bought once. If the first takes this long, a quick run leaves
-/// the configuration's slope to other profiles. Nor does it repeat the ordinary version column then,
-/// whose retries put it far behind.
+/// A slice lasts until each client has bought once. If the first takes this long, a quick run does not
+/// repeat the ordinary version column, whose retries put it far behind.
 const LONG_SLICE: Duration = Duration::from_millis(600);
 /// Shorter slices are noisy and cheap, so a quick run gives them more than the minimum of blocks.
 const SHORT_SLICE: Duration = Duration::from_millis(250);
@@ -87,7 +86,7 @@ impl Throughput<'_> {
 
             // The longer delay follows immediately, so that both meet the machine in the same state.
             let delayed = trials.fitting.iter().find(|it| it.way() == trial.way());
-            if let Some(delayed) = delayed.filter(|_| self.fits_slope(trial, first)) {
+            if let Some(delayed) = delayed.filter(|_| !trial.is_twin) {
                 self.measure(delayed.clone(), &format!("fit-{block:03}"), index)
                     .await?;
             }
@@ -100,15 +99,6 @@ impl Throughput<'_> {
             trial.deduction() == Some(Deduction::Version) && first_slice > LONG_SLICE;
         let is_precise = usize::from(trial.block) >= RANKED_BLOCKS_MIN && first_slice > SHORT_SLICE;
         self.slices.is_selective && (is_far_behind || is_precise)
-    }
-
-    fn fits_slope(&self, trial: &Trial, first_slice: Duration) -> bool {
-        let blocks = if first_slice > LONG_SLICE {
-            self.slices.fitted_blocks_if_slow
-        } else {
-            self.slices.fitted_blocks
-        };
-        !trial.is_twin && usize::from(trial.block) < blocks
     }
 
     /// Runs a slice and writes its journal. Returns its record, and the time that it took.

@@ -178,21 +178,15 @@ impl Selection {
         environment
     }
 
-    /// Replaces the defaults of a comparison with what can run here. If `strategies` are named, nothing
-    /// changes, so that the comparison fails if a server is missing.
-    pub fn narrow(&mut self, database: &mut DatabaseKind, strategies: &mut Vec<StrategyKind>) {
-        if !strategies.is_empty() {
-            return;
+    /// Returns `database`, unless it is a PostgreSQL that cannot run. MariaDB or else SQLite replaces that.
+    pub fn database_or_fallback(&mut self, database: DatabaseKind) -> DatabaseKind {
+        if database != DatabaseKind::Postgres || self.admits(&POSTGRES) {
+            database
+        } else if self.admits(&MARIADB) {
+            DatabaseKind::Mariadb
+        } else {
+            DatabaseKind::Sqlite
         }
-
-        if *database == DatabaseKind::Postgres && !self.admits(&POSTGRES) {
-            *database = if self.admits(&MARIADB) {
-                DatabaseKind::Mariadb
-            } else {
-                DatabaseKind::Sqlite
-            };
-        }
-        *strategies = self.strategies();
     }
 
     /// Drops the strategies whose servers are missing. Fails if that leaves none.
@@ -246,9 +240,8 @@ mod tests {
     #[test]
     fn without_any_server_the_default_plan_runs_on_sqlite() {
         let mut selection = without_servers();
-        let mut database = DatabaseKind::Postgres;
-        let mut strategies = Vec::new();
-        selection.narrow(&mut database, &mut strategies);
+        let database = selection.database_or_fallback(DatabaseKind::Postgres);
+        let strategies = selection.strategies();
         assert_eq!(database, DatabaseKind::Sqlite);
         assert!(strategies.contains(&StrategyKind::DbVersion));
         assert!(strategies.iter().all(|kind| kind.spec().server.is_none()));
@@ -259,11 +252,12 @@ mod tests {
     }
 
     #[test]
-    fn a_named_strategy_is_not_skipped() {
-        let mut database = DatabaseKind::Postgres;
+    fn a_selection_of_strategies_must_keep_one() {
+        let mut strategies = vec![StrategyKind::Etcd, StrategyKind::DbVersion];
+        without_servers().retain_runnable(&mut strategies).unwrap();
+        assert_eq!(strategies, [StrategyKind::DbVersion]);
+
         let mut strategies = vec![StrategyKind::Etcd];
-        without_servers().narrow(&mut database, &mut strategies);
-        assert_eq!(database, DatabaseKind::Postgres);
-        assert_eq!(strategies, [StrategyKind::Etcd]);
+        assert!(without_servers().retain_runnable(&mut strategies).is_err());
     }
 }

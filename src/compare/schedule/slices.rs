@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use flashlock_analysis::plan::Profile;
 use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::{
@@ -30,6 +29,9 @@ const SECONDARY_EVERY: u16 = 10;
 /// With at least this many blocks, half of them are enough for the slowest configurations.
 const MANY_BLOCKS: u16 = 20;
 
+/// The blocks that also fit the round trips. Some configurations run only in every second block.
+const FITTED_BLOCKS: usize = 2 * SLOPE_SAMPLES_MIN - 1;
+
 const REFUSAL_BLOCKS: u16 = 3;
 /// Losers who need no database connection of their own take more clients to saturate a design.
 const CLIENTS_FACTOR: u16 = 3;
@@ -43,10 +45,6 @@ pub(crate) struct Slices {
     pub blocks: Vec<SliceBlock>,
     /// Whether a configuration whose first slice is slow gets fewer than the others.
     pub is_selective: bool,
-    /// The number of blocks that also fit a configuration's round trips.
-    pub fitted_blocks: usize,
-    /// The same number for a configuration whose first slice is slow.
-    pub fitted_blocks_if_slow: usize,
 }
 
 pub(crate) struct SliceBlock {
@@ -64,23 +62,14 @@ impl Slices {
 }
 
 impl Planner {
-    pub(super) fn slices_of_leg(&self, blocks: u16, has_latency: bool) -> Slices {
-        let (fitted_blocks, fitted_blocks_if_slow) = match self.plan.profile {
-            Profile::Quick => (SLOPE_SAMPLES_MIN, 1),
-            // Some configurations run only in every second block.
-            Profile::Standard | Profile::Thorough => {
-                (2 * SLOPE_SAMPLES_MIN - 1, 2 * SLOPE_SAMPLES_MIN - 1)
-            }
-        };
-        let blocks = (0..blocks).map(|block| SliceBlock {
+    pub(super) fn slices_of_leg(&self, has_latency: bool) -> Slices {
+        let blocks = (0..self.plan.blocks).map(|block| SliceBlock {
             slices: in_leg(self.slices(block), has_latency),
             fitting: in_leg(self.fitting_slices(block), has_latency),
         });
         Slices {
             blocks: blocks.collect(),
             is_selective: self.plan.is_selective(),
-            fitted_blocks,
-            fitted_blocks_if_slow,
         }
     }
 
@@ -114,7 +103,7 @@ impl Planner {
     /// Returns the slices of a block that only serve to fit the round trips, and to advise on a
     /// longer delay.
     pub(super) fn fitting_slices(&self, block: u16) -> Vec<Trial> {
-        if !self.is_ranked() {
+        if !self.is_ranked() || usize::from(block) >= FITTED_BLOCKS {
             return Vec::new();
         }
         let mut slices = self.to_slices(self.trials(0), block);
@@ -122,10 +111,9 @@ impl Planner {
         self.delayed(&slices, FITTED_RTT_MS)
     }
 
-    /// Returns the slices whose configurations also get a slice of refusals: those of the summary's
-    /// condition. A sweep and a target take that rate from their sell-out trials.
+    /// Returns the slices whose configurations also get a slice of refusals: those of the summary's condition.
     pub(super) fn refusal_slices(&self, block: u16) -> Vec<Trial> {
-        if self.plan.vary.is_some() || self.plan.target.is_some() {
+        if !self.needs_refusal_slices() || self.omits_map() {
             return Vec::new();
         }
         let mut slices = self.slices(0);
@@ -133,7 +121,7 @@ impl Planner {
             trial.subject.is_main()
                 && !trial.is_twin
                 && !self.is_secondary(trial)
-                && trial.conditions.varied.is_some() == self.plan.adds_cross_zone_rows()
+                && trial.conditions.varied.is_some() == self.adds_cross_zone_rows()
         });
         // A strategy's batch sizes share one rate of refusals, so they can take turns.
         if self.plan.is_selective() && block > 0 {
@@ -153,7 +141,7 @@ impl Planner {
         slices
             .iter()
             .filter(|trial| trial.subject.is_main())
-            .filter(|trial| self.plan.adds_cross_zone_rows() && !self.is_secondary(trial))
+            .filter(|trial| self.adds_cross_zone_rows() && !self.is_secondary(trial))
             .map(|trial| Trial {
                 conditions: Conditions {
                     rtt_ms,

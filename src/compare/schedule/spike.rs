@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flashlock_analysis::plan::Profile;
 use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::{
@@ -52,7 +53,7 @@ impl Planner {
         Spike {
             sales: self.spikes(),
             map_checks_max: self.map_checks_max(),
-            adds_delay: self.plan.adds_cross_zone_rows(),
+            adds_delay: self.adds_cross_zone_rows(),
         }
     }
 
@@ -61,7 +62,7 @@ impl Planner {
     pub(super) fn spikes(&self) -> Vec<Trial> {
         let plan = &self.plan;
         if !self.is_ranked()
-            || self.plan.favours_outages()
+            || plan.profile == Profile::Quick
             || plan.vary.is_some()
             || self.plan.target.is_some()
             || self.plan.sets(Parameter::HoldMs)
@@ -79,7 +80,7 @@ impl Planner {
         let sales: Vec<_> = finalists
             .iter()
             .filter(has_rival)
-            .map(|trial| spike_sale(trial, plan.adds_cross_zone_rows()))
+            .map(|trial| spike_sale(trial, self.adds_cross_zone_rows()))
             .collect();
         if 2 * time_for(sales.len()).as_secs() > plan.time_max_s {
             return Vec::new();

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::definition::{
-    Arrivals, Design, Parameter, Subject, Trial, UNLIMITED_STOCK, Workload,
-};
+use flashlock_trial::definition::{Arrivals, Parameter, Subject, Trial, UNLIMITED_STOCK, Workload};
 
 use super::{Planner, seed_of, shuffled};
+use crate::arguments::QUICK_DESIGNS;
 
 /// Each row has this many trials of [`STEADY_BUYERS`], which makes 1,000 orders.
 pub(crate) const STEADY_BLOCKS: u16 = 5;
+/// The blocks that a default run has even if they exceed its time budget.
+const BRIEF_BLOCKS: u16 = 3;
 pub(crate) const STEADY_BUYERS: usize = 200;
 
 /// The arrival rates that a run chooses from. The first lets ten rows finish within three minutes.
@@ -24,6 +25,8 @@ const UTILIZATION_MAX: f64 = 0.8;
 pub(crate) struct SteadyLoad {
     pub rows: Vec<Trial>,
     pub rate: SteadyRate,
+    /// The blocks that run whatever the time.
+    pub blocks_min: u16,
     seed: u64,
 }
 
@@ -77,8 +80,23 @@ impl Planner {
         self.has_steady_load().then(|| SteadyLoad {
             rows: self.selected_rows(),
             rate: self.steady_rate(),
+            blocks_min: if self.has_brief_steady_load() {
+                BRIEF_BLOCKS
+            } else {
+                STEADY_BLOCKS
+            },
             seed: self.plan.seed,
         })
+    }
+
+    /// Returns whether the last blocks yield to the time budget, which keeps a first run within five minutes.
+    fn has_brief_steady_load(&self) -> bool {
+        let plan = &self.plan;
+        self.omits_map()
+            && plan.is_selective()
+            && plan.locks.is_empty()
+            && !plan.named.strategies
+            && plan.latency_rate.is_none()
     }
 
     fn steady_rate(&self) -> SteadyRate {
@@ -115,9 +133,9 @@ impl Planner {
         }
     }
 
-    /// Returns the part of a named time budget that the steady load takes. It extends the default one.
+    /// Returns the part of the time budget that the steady load takes, unless it extends the budget.
     pub(super) fn steady_time(&self) -> Duration {
-        if self.plan.named.budget {
+        if self.plan.named.budget || self.has_brief_steady_load() {
             self.time_for(self.steady_rows().len())
         } else {
             Duration::ZERO
@@ -130,7 +148,7 @@ impl Planner {
     }
 
     /// Selects the rows that were named, or else the distributed locks and their usual alternatives.
-    fn selected_rows(&self) -> Vec<Trial> {
+    pub(super) fn selected_rows(&self) -> Vec<Trial> {
         let is_selected = |slice: &Trial| match slice.subject {
             Subject::Strategy(_) => {
                 let is_usual = slice.strategy().has_lock()
@@ -141,15 +159,13 @@ impl Planner {
                     && !self.is_secondary(slice)
             }
             Subject::Ordinary(design) => {
-                self.plan.named.ordinary
-                    || [Design::UPDATE_LAST, Design::REDIS_LOCK].contains(&design)
+                self.plan.named.ordinary || QUICK_DESIGNS.contains(&design)
             }
             Subject::Variant(..) | Subject::Library { .. } => false,
         };
         let mut slices = self.slices(0);
         slices.retain(|slice| {
-            let is_summarized =
-                slice.conditions.varied.is_some() == self.plan.adds_cross_zone_rows();
+            let is_summarized = slice.conditions.varied.is_some() == self.adds_cross_zone_rows();
             is_summarized && !slice.is_twin && is_selected(slice)
         });
         slices
@@ -170,22 +186,23 @@ mod tests {
             "db-conditional-update",
             "db-unique-insert + fence",
             "etcd + fence",
+            "ordinary batch",
             "ordinary redis-lock",
             "ordinary update-last",
             "redis-lua",
             "redis-set-nx + fence",
             "redlock + fence",
-            "rslock + fence",
             "zookeeper + fence",
         ];
-        assert_eq!(names, expected.map(|name| format!("{name}, rtt_ms 1")));
+        assert_eq!(names, expected);
         assert!(planner.time_for(names.len()) < Duration::from_secs(180));
     }
 
     #[test]
     fn the_options_select_the_rows() {
         for (arguments, count) in [
-            ("--replicated", 9),
+            ("--replicated", 10),
+            ("--profile standard", 11),
             ("--strategies db-version --ordinary buckets", 2),
             ("--latency-rate 0", 0),
             ("--blocks 1", 0),

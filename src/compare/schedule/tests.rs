@@ -1,5 +1,7 @@
 //! The trials that options lead to.
 
+use std::collections::BTreeSet;
+
 use clap::Parser;
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::definition::Variant;
@@ -43,6 +45,52 @@ fn the_defaults_have_the_strongest_guard_in_any_order() {
     for guards in ["--guards=fence,lease,none", "--guards=none,fence,lease"] {
         let planner = planner(&format!("--strategies=redlock --batch-max=64,1 {guards}"));
         assert_eq!(planner.defaults()[0].name(), "redlock + fence, batch 64");
+    }
+}
+
+#[test]
+fn a_default_run_measures_ten_rows_at_one_delay_and_nothing_for_the_map() {
+    let schedule = Schedule::new(&plan(""));
+    let [leg] = &schedule.legs[..] else {
+        panic!("{} legs", schedule.legs.len());
+    };
+    assert!(leg.refusals.is_empty() && leg.flows.is_empty() && !leg.saturates);
+    assert!(schedule.spike.sales.is_empty() && schedule.spike.map_checks_max == 0);
+
+    let trials = all_trials(&schedule);
+    assert!(trials.iter().all(|trial| trial.conditions.rtt_ms == 1.0));
+    let names = BTreeSet::from_iter(trials.iter().map(Trial::qualified_strategy));
+    let expected = [
+        "db-conditional-update",
+        "db-unique-insert",
+        "etcd",
+        "no-lock",
+        "ordinary batch",
+        "ordinary redis-lock",
+        "ordinary update-last",
+        "redis-lua",
+        "redis-set-nx",
+        "redlock",
+        "zookeeper",
+    ];
+    assert_eq!(Vec::from_iter(names), expected);
+}
+
+#[test]
+fn a_plan_says_whether_its_run_has_the_rates_for_a_map() {
+    for (arguments, has_map, has_refusal_slices) in [
+        ("", false, false),
+        ("--strategies db-version --database sqlite", false, false),
+        ("--profile standard", true, true),
+        ("--replicated", true, true),
+        ("--vary rtt_ms=1,3", true, false),
+        ("--target http://127.0.0.1:1", true, false),
+    ] {
+        let mut plan = plan(arguments);
+        describe_choices(&mut plan);
+        assert_eq!(plan.has_map(), has_map, "{arguments}");
+        let refusals = Planner::new(&plan).refusal_slices(0);
+        assert_eq!(!refusals.is_empty(), has_refusal_slices, "{arguments}");
     }
 }
 
@@ -118,7 +166,7 @@ fn conditions_combine_with_each_other_and_with_a_sweep() {
 }
 
 #[test]
-fn only_a_run_without_conditions_adds_delayed_rows() {
+fn only_a_longer_profile_without_conditions_adds_delayed_rows() {
     for (arguments, is_added) in [
         ("", true),
         ("--database mysql", true),
@@ -128,7 +176,7 @@ fn only_a_run_without_conditions_adds_delayed_rows() {
         ("--database sqlite", false),
         ("--target http://127.0.0.1:1", false),
     ] {
-        let slices = planner(arguments).slices(0);
+        let slices = planner(&format!("--profile standard {arguments}")).slices(0);
         let has_delay = slices.iter().any(|trial| trial.conditions.rtt_ms > 0.0);
         assert_eq!(has_delay, is_added, "{arguments}");
     }
@@ -145,7 +193,7 @@ fn every_configuration_that_has_a_slice_is_warmed_up() {
         for leg in Schedule::new(&plan(arguments)).legs {
             let slices = leg.slices.unwrap();
             let warm: Vec<_> = slices.warm_ups().iter().map(Trial::way).collect();
-            assert!(warm.iter().any(|way| way.contains("update-first")));
+            assert!(warm.iter().any(|way| way.contains("update-last")));
 
             for block in &slices.blocks {
                 for trial in block.slices.iter().chain(&block.fitting) {
@@ -162,9 +210,12 @@ fn every_batched_design_has_the_same_clients() {
         ("", &[256][..]),
         ("--processes 3", &[384]),
         ("--vary crowd=8", &[8, 256]),
+        ("--hold-ms 2", &[256]),
+        ("--hold-ms 50", &[40]),
+        ("--vary hold_ms=0,20,1000", &[2, 100, 256]),
     ] {
         let mut slices = planner(arguments).slices(0);
-        slices.retain(|it| it.is_batched() && it.conditions.rtt_ms == 0.0);
+        slices.retain(Trial::is_batched);
         slices.sort_by_key(|it| it.load.crowd);
         slices.dedup_by_key(|it| it.load.crowd);
         assert_eq!(
@@ -178,22 +229,22 @@ fn every_batched_design_has_the_same_clients() {
 fn the_spike_runs_only_finalists_that_have_a_rival() {
     for (arguments, count) in [
         ("", 5),
-        ("--profile standard", 5),
         ("--database mysql --rtt-ms 2", 5),
         ("--batch-max 1", 3),
         ("--database sqlite", 2),
         ("--ordinary read-first,buckets", 2),
         ("--strategies redis-lua", 0),
         ("--blocks 1", 0),
-        ("--replicated", 0),
+        ("--replicated", 5),
         ("--time-max-s 30", 0),
         ("--rate 100", 0),
         ("--vary skus=1,4", 0),
         ("--target http://127.0.0.1:1", 0),
     ] {
-        assert_eq!(planner(arguments).spikes().len(), count, "{arguments}");
+        let planner = planner(&format!("--profile standard {arguments}"));
+        assert_eq!(planner.spikes().len(), count, "{arguments}");
     }
-    for trial in planner("").spikes() {
+    for trial in planner("--profile standard").spikes() {
         assert_eq!(
             (trial.load.stock, trial.buyers(), trial.conditions.rtt_ms),
             (100, Some(5000), 1.0)
@@ -232,10 +283,12 @@ fn all_trials(schedule: &Schedule) -> Vec<Trial> {
         &schedule.spike.sales,
         &schedule.defaults,
         &locks.rows,
+        &schedule.crashes.rows,
     ]
     .concat();
     trials.extend(locks.long_slices(locks.rows.clone(), 1));
     trials.extend(locks.rows.iter().filter_map(Trial::crash));
+    trials.extend(schedule.crashes.rows.iter().filter_map(Trial::crash));
     if let Some(steady) = &schedule.steady {
         trials.extend(steady.trials(steady.rows.clone(), 25.0, 1));
     }
@@ -262,6 +315,7 @@ fn every_trial_is_read_from_its_journal_as_it_was_scheduled() {
         .resolve(Some("../../examples/batched-sale.toml".as_ref()));
     for plan in [
         plan(""),
+        plan("--profile standard"),
         plan("--profile standard --vary skus=1,4"),
         plan("--rate 100 --arrivals stairs"),
         plan("--lock a redis true"),

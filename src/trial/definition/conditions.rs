@@ -12,12 +12,12 @@ pub const FITTED_RTT_MS: f64 = 3.0;
 /// The fixed values of parameters that a sweep could otherwise vary, and the servers' replication.
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args, Serialize, Deserialize)]
 pub struct RunConditions {
-    /// Milliseconds added to each round trip from the service to a server. Without any condition or
-    /// sweep, throughput is measured both on loopback and at 1 ms
+    /// Milliseconds added to each round trip from the service to a server. Without a sweep, the quick
+    /// profile adds 1 ms. Without any condition, the others measure loopback, 1 ms and 3 ms
     #[arg(long, value_name = "MS", value_parser = |text: &str| Parameter::RttMs.parse(text))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rtt_ms: Option<f64>,
-    /// Milliseconds of extra work in each transaction while its stock is locked
+    /// Milliseconds of extra work for each order while its stock is locked, also within a batch
     #[arg(long, value_name = "MS", value_parser = |text: &str| Parameter::HoldMs.parse(text))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_ms: Option<f64>,

@@ -1,9 +1,15 @@
 starting-on-busy-machine = Warning: this machine is busy. Other work takes { $percent }% of the processor, which will lower the rates.
 
-progress-locks-starting = Starting and warming locks
+preview-title = These are the orders per second. The latency comes next, and then the outages and the safety.
+preview-service = In flashlock's service
+preview-own-code = In your own code
+preview-unbatched = Unbatched
+preview-batched = Batched
+
+progress-locks-starting = Starting processes
 progress-locks-sell-out = Locks, sell-out trials
 progress-locks-throughput = Locks, throughput
-progress-locks-crash = Locks, crashes
+progress-locks-crash = Killed processes
 progress-steady = Latency at { $rate }/s
 progress-delayed = { $stage }, delayed
 progress-own-sale = Your sale

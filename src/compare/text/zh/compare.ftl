@@ -1,9 +1,15 @@
 starting-on-busy-machine = 警告：这台机器正忙。其他任务占用了 { $percent }% 的处理器，测得的速率会偏低。
 
-progress-locks-starting = 启动并预热各锁
+preview-title = 以下是每秒订单数。接下来测量延迟，然后是中断时长和安全性。
+preview-service = 在 flashlock 服务中
+preview-own-code = 在你自己的代码中
+preview-unbatched = 逐单提交
+preview-batched = 批量
+
+progress-locks-starting = 启动进程
 progress-locks-sell-out = 锁：售罄试验
 progress-locks-throughput = 锁：吞吐量
-progress-locks-crash = 锁：进程崩溃
+progress-locks-crash = 杀死进程
 progress-steady = { $rate }/秒下的延迟
 progress-delayed = { $stage }（加网络延迟）
 progress-own-sale = 你的销售
