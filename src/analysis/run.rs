@@ -32,6 +32,7 @@ mod saturation;
 mod significance;
 mod spike;
 mod stall;
+mod steady;
 mod suspension;
 pub(crate) mod timeline;
 mod value;

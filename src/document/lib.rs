@@ -103,11 +103,13 @@ pub enum Visibility {
     Open,
     /// HTML shows only the title until the reader expands the section.
     Collapsed,
+    /// A table for look-up. HTML collapses it, and Markdown, which cannot, only names it.
+    Appendix,
     /// HTML shows the section when the reader follows a link to it. Other formats omit it.
     Linked,
 }
 
-/// A table whose first column holds the row labels.
+/// A table whose first column holds the row labels. A row with only a label heads a group of rows.
 #[derive(Default)]
 pub struct Table {
     pub headings: Vec<Text>,
@@ -135,6 +137,8 @@ pub enum Cell {
 #[serde(rename_all = "snake_case")]
 pub enum Status {
     Good,
+    /// Good only under a condition, which the text names.
+    Caution,
     Unknown,
     Bad,
 }
@@ -258,6 +262,7 @@ impl Status {
     pub fn symbol(self) -> char {
         match self {
             Self::Good => '✓',
+            Self::Caution => '!',
             Self::Unknown => '?',
             Self::Bad => '✗',
         }
@@ -314,6 +319,11 @@ impl Table {
         }
         Self { headings, rows }
     }
+
+    /// Starts a group of rows at `index`.
+    pub fn insert_group(&mut self, index: usize, title: Text) {
+        self.rows.insert(index, vec![Cell::Text(title)]);
+    }
 }
 
 impl Cell {
@@ -345,6 +355,14 @@ impl Cell {
             Self::Missing
         } else {
             Self::Text(Text::list(items))
+        }
+    }
+
+    /// Returns the text of a verdict, without its symbol.
+    pub fn verdict(&self) -> Option<&Text> {
+        match self {
+            Self::Status { text, .. } => Some(text),
+            _ => None,
         }
     }
 

@@ -54,7 +54,8 @@ pub struct Finding {
     pub verdict: Verdict,
     /// The number of violations, such as oversold units.
     pub count: i64,
-    /// A description of the problem, in English. It is empty if the invariant held.
+    /// A description of the problem, in English. It is empty if the invariant held, and
+    /// includes a remedy if the verdict is unknown.
     #[serde(default)]
     pub says: String,
     /// The line numbers in the journal file of the first few events that prove a violation.
@@ -194,6 +195,10 @@ impl Check {
                 .unwrap_or_else(|| Evaluation::new(verdict, Text::EMPTY))
         };
         match (self.evaluate)(history) {
+            // A whole journal has the final stock, so a check can lack only a sold-out response.
+            Err(Verdict::Unknown) => {
+                Evaluation::new(Verdict::Unknown, text!("finding-not-sold-out"))
+            }
             Err(verdict) => without_violation(verdict),
             Ok(Violations { count: ..=0, .. }) => without_violation(Verdict::Ok),
             Ok(violations) => {

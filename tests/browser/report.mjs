@@ -36,12 +36,26 @@ async function checkSorting(page) {
   );
 }
 
+async function checkSortingOfGroupedDigits(page) {
+  const map = page.locator("#summary table", { hasText: "10,000" }).filter({ hasText: "30,000" });
+  const units = () => map.locator("tbody th").allTextContents();
+  const ascending = ["100", "300", "1,000", "3,000", "10,000"];
+  const heading = map.locator("thead th:first-child button");
+  await heading.click();
+  assert.deepEqual(await units(), ascending);
+  await heading.click();
+  assert.deepEqual(await units(), ascending.toReversed());
+}
+
 async function checkPage(page, width) {
   await page.setViewportSize({ width, height: HEIGHT });
   await checkSummary(page);
   await checkTimelineLink(page);
-  await checkSorting(page);
   await page.locator("details").evaluateAll((all) => all.forEach((one) => (one.open = true)));
+  await checkSorting(page);
+  if (!process.env.REPORT_RUN) {
+    await checkSortingOfGroupedDigits(page);
+  }
   await assertFits(page);
   if (width >= 1280) {
     await checkLastColumns(page);

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use flashlock_platform::print_notice;
-use flashlock_trial::definition::{Purpose, Workload};
+use flashlock_trial::definition::{Purpose, Trial, Workload};
 use flashlock_trial::metrics::{self, outage, steady};
 
 use super::baseline::{counterpart, has_other_clients, has_other_rate};
@@ -130,6 +130,13 @@ impl Limit {
                 ));
             }
         }
+        for row in self.skipped_rows(run) {
+            findings.gaps.push(format!(
+                "{source}: not checked for {}, which sold too slowly for the steady load; lower --latency-rate",
+                row.name
+            ));
+            is_measured = true;
+        }
         // Even a row that is present may lack blocks, or take its rate from a sell-out trial.
         if run.is_partial() {
             findings.gaps.push(format!(
@@ -150,6 +157,18 @@ impl Limit {
             return Err(format!("{source}: {runs} did not measure that metric"));
         }
         Ok(findings)
+    }
+
+    /// Returns the rows whose steady latency the condition names, and the run has skipped.
+    fn skipped_rows<'a>(&'a self, run: &'a Run) -> impl Iterator<Item = &'a Row> {
+        let is_latency = steady::METRICS.iter().any(|it| it.name == self.metric);
+        run.skipped_steady_loads().filter(move |row| {
+            let load = Trial {
+                workload: Workload::Steady,
+                ..row.trial.clone()
+            };
+            is_latency && [load.qualified_strategy(), load.name()].contains(&self.subject)
+        })
     }
 
     /// Returns whether only the baseline has the kind of trial that measures the metric, as when

@@ -3,6 +3,7 @@
 mod answer;
 mod brief;
 mod command;
+mod condition;
 mod contender;
 mod decision;
 mod designs;
@@ -10,11 +11,13 @@ mod entry;
 mod explanation;
 pub(super) mod faults;
 mod first_chart;
-mod headline;
+pub(super) mod headline;
+pub(super) mod inconclusive;
 mod latency;
 mod locks;
 mod map;
 mod method;
+mod missing;
 mod notes;
 mod ordinary;
 mod overview;
@@ -33,7 +36,7 @@ use std::path::Path;
 use flashlock_document::citation::citation;
 pub(super) use flashlock_document::shell_word;
 use flashlock_document::text::{Text, text};
-use flashlock_document::{Chapter, Document, Section};
+use flashlock_document::{Chapter, Document, Outcome, Section, Visibility};
 
 pub(super) use self::decision::{servers_cell, shortlist};
 pub(super) use self::explanation::{code_reference, description};
@@ -44,20 +47,31 @@ use super::WithoutDefaults;
 use crate::advise;
 use crate::run::Run;
 
+/// The most names or objections that one sentence lists.
+const LISTED_MAX: usize = 3;
+
 /// Lays out the report on `run`, omitting sections without data. `dir` is the run's directory,
 /// which appears in the commands that the report suggests.
 pub(super) fn document(run: &Run, dir: &Path, without_defaults: WithoutDefaults) -> Document {
     let dir = shell_word(&dir.display().to_string());
     let map = advise::map(run);
+    let has_map = !map.is_empty();
     let mut safety = faults::sections(run);
-    safety.extend(safety::violations(run, &dir));
+    safety.extend(faults::details(run).map(|it| for_look_up(run, it)));
+    safety.extend(
+        safety::violations(run, &dir).map(|section| match run.outcome {
+            // These are only the control's expected violations.
+            Outcome::Held => for_look_up(run, section),
+            _ => section,
+        }),
+    );
 
     let method = vec![
-        method::method(run).collapsed(),
+        method::method(run, has_map).collapsed(),
         method::limitations(run).collapsed(),
-        method::reproduction(run, &dir).collapsed(),
-        method::environment(run).collapsed(),
-        safety::invariants(run).collapsed(),
+        method::reproduction(run, &dir, has_map).collapsed(),
+        for_look_up(run, method::environment(run)),
+        for_look_up(run, safety::invariants(run)),
     ];
 
     let mut chapters = vec![
@@ -103,6 +117,17 @@ fn chapter(anchor: &'static str, title: Text, sections: Vec<Section>) -> Chapter
     }
 }
 
+/// Collapses a table that has a row for every trial or setting. A comparison that passed needs none of
+/// them to be understood, so its Markdown leaves them out.
+fn for_look_up(run: &Run, mut section: Section) -> Section {
+    section.visibility = if run.outcome == Outcome::Held && !run.results().is_empty() {
+        Visibility::Appendix
+    } else {
+        Visibility::Collapsed
+    };
+    section
+}
+
 fn performance_sections(run: &Run) -> Vec<Section> {
     if run.is_own_sale() {
         return own_sale::details(run).into_iter().collect();
@@ -110,6 +135,14 @@ fn performance_sections(run: &Run) -> Vec<Section> {
     if run.has_only_locks() {
         return steady::section(run).into_iter().collect();
     }
+    // The summary has every rate and latency of a quick run, and these tables add only their details.
+    let detail = |section| {
+        if run.plan.has_map() {
+            section
+        } else {
+            for_look_up(run, section)
+        }
+    };
     let sections = [
         overview::batched_chart(run),
         ordinary::section(run),
@@ -118,12 +151,12 @@ fn performance_sections(run: &Run) -> Vec<Section> {
         spike::checks(run),
         spike::section(run),
         sweep::section(run),
-        steady::section(run),
+        steady::section(run).map(detail),
         latency::saturation(run),
         latency::latency(run),
         performance::whole_flow(run),
-        performance::throughput(run),
-        performance::cost(run),
+        performance::throughput(run).map(detail),
+        performance::cost(run).map(|it| for_look_up(run, it)),
     ];
     sections.into_iter().flatten().collect()
 }

@@ -125,12 +125,134 @@ fn the_terminal_shows_one_table_on_one_screen() {
             let screen = flashlock_document::export::terminal::summary(&brief, language);
             let rules = screen.lines().filter(|line| line.starts_with('─'));
             assert_eq!(rules.count(), 1, "{screen}");
-            assert!(screen.lines().count() <= 45, "{screen}");
-            for row in ["\nupdate-last ", "\nno-lock"] {
+            assert!(
+                screen.lines().count() <= flashlock_document::Summary::LINES_MAX,
+                "{screen}"
+            );
+            for row in ["\n  update-last ", "\n  no-lock"] {
                 assert!(screen.contains(row), "{screen}");
             }
         }
     }
+}
+
+#[test]
+fn the_terminal_groups_the_readers_code_apart_from_the_service() {
+    let table = document(&published("compare"))
+        .brief
+        .unwrap()
+        .tables
+        .remove(0);
+    let labels = Vec::from_iter(table.rows.iter().map(|row| row[0].render(Language::En)));
+    let expected = [
+        "In your own code:",
+        "batch",
+        "update-last",
+        "redis-lock",
+        "In flashlock's service:",
+        "redis-set-nx",
+    ];
+    assert_eq!(labels[..expected.len()], expected);
+
+    let safety = |name: &str| {
+        let row = labels.iter().position(|label| label == name).unwrap();
+        table.rows[row].last().unwrap().render(Language::En)
+    };
+    assert_eq!(safety("redis-set-nx"), "! safe only if fenced");
+    assert_eq!(safety("db-conditional-update"), "✓ safe");
+}
+
+#[test]
+fn a_table_under_another_condition_than_the_summarys_names_it() {
+    let document = document(&published("compare"));
+    let corner = |title: &str| {
+        let mut sections = document.chapters.iter().flat_map(|it| &it.sections);
+        let section = sections.find(|it| it.title.to_string() == title).unwrap();
+        section.table.headings[0].to_string()
+    };
+    for title in [
+        "Throughput",
+        "CPU and I/O per order",
+        "Whole flow",
+        "What each variant gains or costs",
+    ] {
+        assert_eq!(corner(title), "Condition: loopback", "{title}");
+    }
+    assert_eq!(corner("What a winner and a loser cost"), "Condition: 1 ms");
+}
+
+#[test]
+fn no_column_is_without_a_measurement_and_every_derived_figure_is_explained() {
+    for name in ["compare", "mysql", "replicated", "model", "locks", "sale"] {
+        let document = document(&published(name));
+        let conclusions = document.summary.conclusions.iter();
+        let mut parts = Vec::from_iter(
+            conclusions.map(|it| (&it.tables[..], Text::Sentences(it.notes.clone()))),
+        );
+        let sections = document.chapters.iter().flat_map(|it| &it.sections);
+        parts.extend(sections.map(|it| (std::slice::from_ref(&it.table), it.note.clone())));
+
+        for (tables, note) in parts {
+            for table in tables.iter().filter(|it| !it.rows.is_empty()) {
+                for (column, heading) in table.headings.iter().enumerate() {
+                    let cells =
+                        Vec::from_iter(table.rows.iter().map(|it| it[column].render(Language::En)));
+                    let is_empty = |cell: &String| ["–", "n/a", "not run"].contains(&cell.as_str());
+                    assert!(!cells.iter().all(is_empty), "{name}: {heading}");
+                    if format!("{heading}{cells:?}").contains('†') {
+                        assert!(note.to_string().contains("† "), "{name}: {heading}");
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_run_without_a_map_concludes_from_its_rates_and_names_the_command_that_adds_it() {
+    let mut run = published("compare");
+    run.plan.profile = crate::plan::Profile::Quick;
+    run.plan.omits_map = true;
+    let summary = document(&run).summary;
+    assert_eq!(summary.conclusions.len(), 2);
+    assert_eq!(
+        summary.conclusions[0].headline.to_string(),
+        "You do not need a lock"
+    );
+    let opening = Text::Sentences(summary.conclusions[0].reasons.clone()).to_string();
+    for part in [
+        "times the rate",
+        "(batch) sold",
+        "docs/guides/choose-a-design.md",
+    ] {
+        assert!(opening.contains(part), "{part}: {opening}");
+    }
+    let notes = Text::Sentences(summary.notes).to_string();
+    assert_eq!(notes.matches("--profile standard").count(), 1, "{notes}");
+}
+
+#[test]
+fn a_row_that_missed_the_steady_rate_says_that_its_latency_was_skipped() {
+    let mut run = published("compare");
+    // This design sold 64 orders/s, and has no steady load.
+    let skipped = |run: &Run| Vec::from_iter(run.skipped_steady_loads().map(|it| it.name.clone()));
+    assert!(skipped(&run).is_empty());
+    run.plan.steady_rate = Some(100.0);
+    assert!(
+        skipped(&run)
+            .iter()
+            .any(|name| name.starts_with("ordinary version"))
+    );
+
+    let notes = document(&run).summary.conclusions.remove(1).notes;
+    let notes = Text::Sentences(notes).to_string();
+    assert!(
+        notes.contains("version") && notes.contains("was skipped"),
+        "{notes}"
+    );
+    let limit: super::Limit = "ordinary version.steady_p99_ms > 1".parse().unwrap();
+    let gaps = limit.check(&run, None).unwrap().gaps;
+    assert!(gaps[0].contains("lower --latency-rate"), "{gaps:?}");
 }
 
 #[test]

@@ -31,7 +31,9 @@ fn case(case: &TestCase, suite: &str, language: Language) -> String {
     let details = details.join("\n");
     let with_message = |element| format!("<{element} message=\"{message}\">{details}</{element}>");
     let result = match case.status {
-        Some(Status::Good) => format!("<system-out>{message}\n{details}</system-out>"),
+        Some(Status::Good | Status::Caution) => {
+            format!("<system-out>{message}\n{details}</system-out>")
+        }
         Some(Status::Bad) => with_message("failure"),
         Some(Status::Unknown) => with_message("error"),
         None => with_message("skipped"),

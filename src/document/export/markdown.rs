@@ -2,8 +2,8 @@
 
 use comfy_table::presets::ASCII_MARKDOWN;
 
-use crate::text::{Language, Text};
-use crate::{Cell, Chart, Document, Section, Table};
+use crate::text::{Language, Text, text};
+use crate::{Cell, Chart, Document, Section, Table, Visibility};
 
 /// A document as a list of blocks, which blank lines will separate.
 struct Markdown {
@@ -48,11 +48,22 @@ pub(crate) fn render(document: &Document, language: Language) -> String {
         markdown.text("", next);
     }
 
+    let mut omitted_titles = Vec::new();
     for chapter in &document.chapters {
-        markdown.text("## ", &chapter.title);
-        for section in chapter.listed_sections() {
+        let (omitted, shown): (Vec<_>, Vec<_>) = chapter
+            .listed_sections()
+            .partition(|section| section.visibility == Visibility::Appendix);
+        omitted_titles.extend(omitted.into_iter().map(|section| section.title.clone()));
+        if !shown.is_empty() {
+            markdown.text("## ", &chapter.title);
+        }
+        for section in shown {
             markdown.section(section);
         }
+    }
+    if !omitted_titles.is_empty() {
+        let titles = Text::Clauses(omitted_titles);
+        markdown.text("", &text!("appendix", titles = titles));
     }
     markdown.blocks.push("---".to_string());
     markdown.text("", &document.citation);

@@ -61,8 +61,11 @@ fn summary_with_rows(summary: &Summary, shown: &[usize], language: Language) -> 
 
     let mut omitted = 0;
     for (Table { headings, rows }, shown) in summary.tables.iter().zip(shown) {
-        let (rows, rest) = rows.split_at(*shown);
-        omitted += rest.len();
+        let (mut rows, rest) = rows.split_at(*shown);
+        omitted += rest.iter().filter(|row| !is_group(row)).count();
+        if rows.last().is_some_and(|row| is_group(row)) {
+            rows = &rows[..rows.len() - 1];
+        }
         if !rows.is_empty() {
             let columns: Vec<usize> = (1..headings.len()).collect();
             output += &table_part(headings, rows, &columns, WIDTH, language);
@@ -139,6 +142,10 @@ fn table(headings: &[Text], rows: &[Vec<Cell>], width: u16, language: Language) 
         .collect()
 }
 
+fn is_group(row: &[Cell]) -> bool {
+    row.len() == 1
+}
+
 /// Renders the row labels and the given `columns`.
 fn table_part(
     headings: &[Text],
@@ -163,8 +170,14 @@ fn table_part(
             heading => heading.render(language),
         }
     }));
+    let has_groups = rows.iter().any(|row| is_group(row));
     for row in rows {
-        table.add_row(columns().map(|column| row[column].render(language)));
+        let cells = columns().filter_map(|column| row.get(column));
+        let mut cells = Vec::from_iter(cells.map(|cell| cell.render(language)));
+        if has_groups && !is_group(row) {
+            cells[0].insert_str(0, "  ");
+        }
+        table.add_row(cells);
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 1));
@@ -172,7 +185,7 @@ fn table_part(
     // A name such as db-conditional-update would otherwise be broken to make room for sentences.
     let is_name = |row: &Vec<Cell>| {
         let label = row[0].render(language);
-        label.len() <= NAME_WIDTH_MAX && !label.contains(' ')
+        is_group(row) || (label.len() <= NAME_WIDTH_MAX && !label.contains(' '))
     };
     if let Some(labels) = table.column_mut(0).filter(|_| rows.iter().all(is_name)) {
         labels.set_constraint(ColumnConstraint::ContentWidth);

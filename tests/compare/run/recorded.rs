@@ -171,7 +171,7 @@ fn only_verbose_output_has_the_full_tables() {
     assert!(summary.contains("safe only if fenced"), "{summary}");
     for part in [
         "Results by invariant",
-        "safe, stalls 10 s",
+        "safe, stalls up to 10 s†",
         "What should I build?",
     ] {
         assert!(verbose.contains(part) && !summary.contains(part), "{part}");
@@ -274,7 +274,7 @@ fn findings_and_chart_legends_are_translated() {
     run.replace(r#""batch_max":1,"#, r#""batch_max":8,"#);
     run.command(&["report", "--lang", "zh"]);
 
-    assert!(run.read("report.md").contains("库存 20 件，却售出 43 件"));
+    assert!(run.read("report.html").contains("库存 20 件，却售出 43 件"));
     let charts = run.charts().concat();
     assert!(
         charts.contains("批量 8") && !charts.contains("batch"),

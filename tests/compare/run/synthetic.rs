@@ -319,7 +319,7 @@ fn a_run_is_valid_only_if_the_control_oversells_in_every_trial() {
     // An unguarded lock counts as tested only if the same load made the control oversell.
     let lock = Sale::sold_out("redis-set-nx");
     assert!(Report::of(&[lock]).markdown.contains("not proven"));
-    assert!(!Report::of(&[lock, control]).markdown.contains("not proven"));
+    assert!(!Report::of(&[lock, control]).html.contains("not proven"));
 
     let at_a_fixed_rate = run_of(&[lock, control]);
     replace(
@@ -327,10 +327,8 @@ fn a_run_is_valid_only_if_the_control_oversells_in_every_trial() {
         "redis-set-nx",
         &[(r#""rate":null"#, r#""rate":5.0"#)],
     );
-    let Report {
-        outcome, markdown, ..
-    } = Report::new(at_a_fixed_rate.path(), Language::En);
-    assert!(outcome == Outcome::Held && markdown.contains("not proven"));
+    let Report { outcome, html, .. } = Report::new(at_a_fixed_rate.path(), Language::En);
+    assert!(outcome == Outcome::Held && html.contains("not proven"));
 
     let unsafe_lock = Sale::oversold("redis-set-nx");
     assert_eq!(Report::of(&[unsafe_lock]).outcome, Outcome::Violated);
@@ -372,6 +370,94 @@ fn a_design_that_is_too_slow_to_sell_out_costs_only_its_own_rank() {
     let report = Report::of(&sales);
     assert_eq!(report.outcome, Outcome::Violated);
     assert!(report.json["recommendation"].is_null());
+}
+
+#[test]
+fn an_inconclusive_row_names_its_own_cause_and_remedy() {
+    let sale = Sale::sold_out("db-version");
+    let stalled = Sale {
+        last_response: Answer::Busy,
+        ..sale
+    };
+    let slice = Sale {
+        lasts_ms: Some(100),
+        ..sale
+    };
+    let paused = sale.with_fault("holder_pause");
+    let unchanged = ("", "");
+    let died = (r#"{"phase":"over"}]"#, r#""died"]"#);
+    let failed = (
+        r#""journal","end"]"#,
+        r#""harness",{"fault":"could not run: no port"}]"#,
+    );
+    let cases = [
+        (stalled, unchanged, "did not sell out", "lower --stock"),
+        (stalled, died, "a server crashed", "idle machine"),
+        (sale, (r#""end"]"#, ""), "is truncated", "disk has space"),
+        (sale, failed, "could not run (no port)", "fix that error"),
+        (
+            slice,
+            (r#""available":0"#, r#""available":1"#),
+            "a slice deducted",
+            "repeat the run",
+        ),
+        (
+            paused,
+            unchanged,
+            "no observation confirmed",
+            "flashlock faults",
+        ),
+    ];
+    for (trial, replacement, cause, remedy) in cases {
+        let dir = run_of(&[
+            trial,
+            Sale::sold_out("db-advisory"),
+            Sale::oversold("no-lock"),
+        ]);
+        replace(dir.path(), "db-version", &[replacement]);
+        if trial.fault.is_some() {
+            remove_lines(dir.path(), "landed");
+        }
+        let report = Report::new(dir.path(), Language::En);
+        assert_eq!(report.outcome, Outcome::Unknown, "{cause}");
+
+        let lines = report.markdown.lines();
+        let warnings = Vec::from_iter(lines.filter(|line| line.starts_with("Inconclusive")));
+        let [warning] = warnings[..] else {
+            panic!("{cause}: {warnings:?}");
+        };
+        assert!(
+            warning.contains("db-version") && warning.contains(remedy),
+            "{warning}"
+        );
+        for (_, _, other, _) in cases {
+            assert_eq!(warning.contains(other), other == cause, "{warning}");
+        }
+    }
+}
+
+/// Removes the lines that contain `part` from every file in `dir`.
+fn remove_lines(dir: &Path, part: &str) {
+    for file in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        let kept = Vec::from_iter(text.lines().filter(|line| !line.contains(part)));
+        std::fs::write(file.path(), kept.join("\n")).unwrap();
+    }
+}
+
+#[test]
+fn a_fenced_lock_gets_no_plain_tick_even_if_it_never_ran_unfenced() {
+    let lock = Sale::sold_out("etcd").with_guard("fence");
+    let dir = run_of(&[
+        lock,
+        lock.with_fault("holder_pause"),
+        Sale::oversold("no-lock"),
+    ]);
+    let output = flashlock(&["report", dir.path().to_str().unwrap()]).output;
+    assert!(
+        output.contains("! safe only if fenced") && !output.contains('✓'),
+        "{output}"
+    );
 }
 
 #[test]
@@ -613,7 +699,9 @@ fn the_summary_has_a_row_for_every_strategy() {
         assert!(width <= Some(100), "{output}");
         assert!(output.contains(batched), "{output}");
         for strategy in StrategyKind::iter() {
-            let mut names = output.lines().map(|line| line.split([' ', '（']).next());
+            let mut names = output
+                .lines()
+                .map(|line| line.trim().split([' ', '（']).next());
             assert!(
                 names.any(|name| name == Some(strategy.into())),
                 "{strategy}: {output}"

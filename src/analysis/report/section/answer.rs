@@ -2,42 +2,75 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Conclusion, format_number};
-use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::Verdict;
+use flashlock_trial::definition::Design;
 
-use super::headline::{self, differ};
+use super::explanation::{CHOICE_GUIDE, GUIDE};
+use super::headline::{self, differ, passed_strategies};
 use super::rates::rate;
-use super::{map, overview, steady};
-use crate::advise::{Field, MapCell};
+use super::{map, steady};
+use crate::advise::MapCell;
 use crate::run::{Row, Run};
 
+/// Returns whether a ranked run has measured the rate of any safe design, which is all that an answer
+/// without a map needs.
+pub(super) fn has_safe_rate(run: &Run) -> bool {
+    let is_tested = |row: &Row| !row.strategy().has_lock() || run.confirmed_faults(row).count() > 0;
+    let is_safe = |row: &&Row| !row.can_oversell() && is_tested(row);
+    let mut rows = run.choices().chain(run.ordinary()).filter(is_safe);
+    run.is_ranked() && rows.any(|row| measured(run, row).is_some())
+}
+
+/// The `cells` of the map are empty in a quick run, which concludes from its round trips and rates.
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
-    let rows = passed(run, overview::main_field(run));
-    let locks = Vec::from_iter(rows.iter().copied().filter(|row| row.strategy().has_lock()));
+    let mut locks = passed_strategies(run);
+    locks.retain(|row| row.strategy().has_lock());
     let mut conclusion = headline::conclusion(run)
-        .or_else(|| in_service(run, &rows, locks.first()?))
+        .or_else(|| in_service(run))
         .unwrap_or_else(|| {
             Conclusion::new(text!("answer-narrow"), vec![text!("answer-not-compared")])
         });
     conclusion.reasons.extend(which_lock(run, &locks));
-    conclusion.reasons.push(map::advice(cells));
+    conclusion.reasons.push(if cells.is_empty() {
+        next_steps(run)
+    } else {
+        map::advice(cells)
+    });
     conclusion
 }
 
-/// Returns the measurement of each strategy whose checks have passed, the fastest first.
-fn passed(run: &Run, field: Field) -> Vec<&Row> {
-    let mut rows = overview::measurements(run, field);
-    rows.retain(|row| rate(row) > 0.0 && row.worst() < Verdict::Unknown);
-    rows.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
-    rows
-}
-
-/// Answers from the service's conditional update among `rows`, and its fastest `lock`.
-fn in_service(run: &Run, rows: &[&Row], lock: &Row) -> Option<Conclusion> {
-    let update = (rows.iter()).find(|row| row.strategy() == StrategyKind::DbConditionalUpdate)?;
+/// Answers from the service's conditional update and its fastest lock.
+fn in_service(run: &Run) -> Option<Conclusion> {
+    let (update, lock) = headline::rivals(run)?;
     let mut evidence = vec![text!("answer-update", rate = format_number(rate(update)))];
     evidence.extend((!differ(run, update, lock)).then(|| text!("answer-not-significant")));
     Some(headline::with_evidence(run, update, lock, evidence))
+}
+
+/// Says what batching gains over the update, and points to the guides.
+fn next_steps(run: &Run) -> Text {
+    let design = |design| {
+        let mut rows = run.ordinary();
+        measured(run, rows.find(|row| row.trial.design() == Some(design))?)
+    };
+    let mut sentences = Vec::new();
+    if let Some((update, batch)) = design(Design::UPDATE_LAST).zip(design(Design::BATCH))
+        && rate(batch) > rate(update)
+    {
+        sentences.push(text!("answer-batch", rate = format_number(rate(batch))));
+    }
+    sentences.push(text!(
+        "answer-guides",
+        recipes = GUIDE,
+        choice = CHOICE_GUIDE
+    ));
+    Text::Sentences(sentences)
+}
+
+/// Returns `row` under the summary's condition, if it has a rate there and has passed its checks.
+fn measured<'a>(run: &'a Run, row: &Row) -> Option<&'a Row> {
+    let measured = run.at(row, run.headline_condition())?;
+    (rate(measured) > 0.0 && run.verdict(row) == Verdict::Ok).then_some(measured)
 }
 
 fn which_lock(run: &Run, locks: &[&Row]) -> Option<Text> {

@@ -2,27 +2,29 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Table};
-use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady::{P50, P99};
 
 use super::contender::{Contender, Group};
 use super::rates::{speed_cell, titled};
-use super::{decision, locks, overview, steady};
+use super::{decision, notes, overview, steady};
 use crate::by_id;
 use crate::run::Run;
 
 /// Lists the rates, the latency, the outage after a crash and the safety, as far as they were measured.
+/// The reader's own code and the service have a group each, because their rates are not comparable.
 pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
+    let service_start = contenders.partition_point(|it| it.group == Group::OwnCode);
     let rows = contenders.into_iter().map(|contender| {
-        let load = (contender.rows()).find_map(|row| run.with_workload(row, Workload::Steady));
-        let outage = outage_cell(run, &contender);
+        let measured = Vec::from_iter(contender.rows());
+        let [p50, p99] = steady::cells(run, &measured);
+        let outage = measured.first().map(|row| decision::crash_cell(run, row));
         vec![
             Cell::Text(contender.label),
             speed_cell(run, contender.unbatched),
             speed_cell(run, contender.batched),
-            steady::cell(run, load, P50),
-            steady::cell(run, load, P99),
-            outage,
+            p50,
+            p99,
+            outage.unwrap_or(Cell::Missing),
             contender.safety,
         ]
     });
@@ -31,37 +33,39 @@ pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
     headings.extend([text!("locks-outage"), text!("chapter-safety")]);
     let mut table = Table::new(headings, rows);
     table.headings[0] = titled(run, text!("brief-design"));
+
+    if service_start < table.rows.len() {
+        table.insert_group(service_start, text!("brief-service"));
+    }
+    if service_start > 0 {
+        table.insert_group(0, text!("brief-own-code"));
+    }
     table
 }
 
-fn outage_cell(run: &Run, contender: &Contender) -> Cell {
-    match (contender.group, contender.rows().next()) {
-        (_, None) => Cell::Missing,
-        (Group::OwnCode, Some(row)) => locks::outage_cell(run, row),
-        (_, Some(row)) => Cell::number(decision::crash_outage_ms(run, row).map(|ms| ms / 1e3)),
-    }
-}
-
 /// Explains the rows and the columns that `table` has.
-pub(super) fn notes(run: &Run, table: &Table, own_code: Vec<Text>) -> Vec<Text> {
-    let mut cells = table.rows.iter().flatten();
-    let has_star = cells.any(|cell| matches!(cell, Cell::Starred(_)));
-    let has_outage = table.headings.contains(&text!("locks-outage"));
+pub(super) fn notes(run: &Run, table: &Table) -> Vec<Text> {
+    let cells = || table.rows.iter().flatten();
+    let has_column = |heading| table.headings.contains(&heading);
     let rows = if run.has_only_locks() {
         Some(text!("brief-libraries"))
     } else {
-        (!own_code.is_empty()).then(|| text!("brief-own-code", rows = Text::List(own_code)))
+        run.ordinary().next().map(|_| text!("brief-groups"))
     };
-    let has_pauses = !run.faults().is_empty();
+    let has_pauses = !run.faults().is_empty() && !run.has_only_locks();
+    let latency = steady::rate(run).filter(|_| has_column(by_id::metric(P99)));
     let legend = [
         rows,
         has_pauses.then(|| text!("brief-pauses")),
-        steady::rate(run).map(|rate| text!("brief-latency", rate = rate)),
-        has_outage.then(|| text!("brief-outage")),
-        Some(text!("brief-more")),
+        latency.map(|rate| text!("brief-latency", rate = rate)),
+        has_column(text!("locks-outage")).then(|| text!("brief-outage")),
     ];
+    let legend = Vec::from_iter(legend.into_iter().flatten());
+
+    let has_star = cells().any(|cell| matches!(cell, Cell::Starred(_)));
     let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
-    notes.push(Text::Sentences(legend.into_iter().flatten().collect()));
+    notes.extend(notes::derived(cells().filter_map(Cell::verdict)));
+    notes.extend((!legend.is_empty()).then_some(Text::Sentences(legend)));
     notes.extend(steady::caveats(run));
     notes
 }

@@ -70,8 +70,8 @@ fn is_usual(run: &Run, row: &Row, recommended: Option<&Row>) -> bool {
         || recommended.is_some_and(|it| it.has_configuration_of(row))
 }
 
-/// Beside lock libraries, a design has their further trials too.
-fn design_safety(run: &Run, row: &Row) -> Cell {
+/// Shows the worst verdict on a design, including its steady load and its crash.
+pub(super) fn design_safety(run: &Run, row: &Row) -> Cell {
     match ordinary::safety(run, row) {
         Cell::Status {
             status: Status::Good,
@@ -119,21 +119,17 @@ fn service<'a>(run: &'a Run, entry: &Entry<'a>) -> Contender<'a> {
 
 /// Shows what a pause does under the guard whose rates are shown, and says so if a lock needs it.
 fn service_safety(entry: &Entry) -> Cell {
-    let has_guard = |guard: &Guard| entry.rows[0].has_guard(*guard);
+    let has_guard = |guard: &Guard| entry.is_lock() && entry.rows[0].has_guard(*guard);
     let guard = [Guard::Fence, Guard::Lease].into_iter().find(has_guard);
-    let status = |cell: &Cell| match cell {
-        Cell::Status { status, .. } => Some(*status),
-        _ => None,
-    };
-    let cell = entry.pause_cell(guard.unwrap_or(Guard::None));
-    let needs_fence =
-        guard == Some(Guard::Fence) && status(&entry.pause_cell(Guard::None)) == Some(Status::Bad);
-    match status(&cell) {
-        Some(Status::Good) if needs_fence => {
-            Cell::status(Status::Good, text!("verdict-needs-fence"))
-        }
-        Some(Status::Good) => Cell::status(Status::Good, text!("verdict-safe")),
-        _ => cell,
+    match entry.pause_cell(guard.unwrap_or(Guard::None)) {
+        Cell::Status {
+            status: Status::Good,
+            ..
+        } => match guard {
+            Some(Guard::Fence) => Cell::status(Status::Caution, text!("verdict-needs-fence")),
+            _ => Cell::status(Status::Good, text!("verdict-safe")),
+        },
+        cell => cell,
     }
 }
 

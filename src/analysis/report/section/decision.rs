@@ -10,7 +10,8 @@ use flashlock_service::domain::strategy::{Server, StrategyKind};
 use flashlock_trial::check::Verdict;
 use strum::IntoEnumIterator;
 
-pub(super) use self::outage::crash_outage_ms;
+pub(super) use self::outage::crash_cell;
+use super::rates::titled;
 use super::{distinct, setup};
 use crate::by_id;
 use crate::run::{Row, Run, Stall};
@@ -31,8 +32,9 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
     if rows.is_empty() || run.is_own_sale() {
         return Vec::new();
     }
-    let conditions = setup::statement(run, &[run.headline_condition()]);
-    let mut note = vec![conditions, outage::note(run, &rows), text!("decision-note")];
+    let mut note = vec![setup::statement(run, &[run.headline_condition()])];
+    note.extend(outage::note(run, &rows).filter(|_| !run.is_replicated()));
+    note.push(text!("decision-note"));
     note.extend(other_condition(run));
     let mut sections = vec![Section::new(
         Text::EMPTY,
@@ -61,7 +63,7 @@ pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
     (run.is_replicated() && !rows.is_empty()).then(|| Conclusion {
         tables: vec![Table::new(headings, cells)],
         notes: [
-            vec![outage::note(run, &rows)],
+            Vec::from_iter(outage::note(run, &rows)),
             Vec::from_iter(other_condition(run)),
             outage::settings(run, &rows),
         ]
@@ -99,7 +101,9 @@ fn table(run: &Run, rows: &[&Row]) -> Table {
         text!("decision-servers"),
     ];
     headings.extend(outage::headings());
-    Table::new(headings, rows.iter().map(|row| cells(run, row)))
+    let mut table = Table::new(headings, rows.iter().map(|row| cells(run, row)));
+    table.headings[0] = titled(run, text!("brief-design"));
+    table
 }
 
 fn cells(run: &Run, row: &Row) -> Vec<Cell> {
@@ -109,17 +113,13 @@ fn cells(run: &Run, row: &Row) -> Vec<Cell> {
         Cell::text(row.trial.strategy().to_string()),
         unbatched
             .and_then(Row::throughput)
-            .map_or_else(not_run, Cell::Rate),
+            .map_or(Cell::Missing, Cell::Rate),
         oversell::cell(run, row, Guard::None),
         oversell::cell(run, row, Guard::Fence),
         Cell::Text(servers(run, row)),
     ];
     cells.extend(outage::cells(run, row));
     cells
-}
-
-fn not_run() -> Cell {
-    Cell::Text(text!("decision-not-run"))
 }
 
 /// Names the servers that the strategy had in this run, apart from the database.
@@ -135,7 +135,7 @@ fn servers(run: &Run, row: &Row) -> Text {
 }
 
 /// Notes if the faults ran under another condition than the summary's, as in a sweep, which does not repeat them.
-fn other_condition(run: &Run) -> Option<Text> {
+pub(super) fn other_condition(run: &Run) -> Option<Text> {
     let condition = run.headline_condition();
     let differs = |fault: &Row| {
         condition.0.is_some() && condition.rtt_ms() != Some(fault.trial.conditions.rtt_ms)

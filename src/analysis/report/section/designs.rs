@@ -6,6 +6,7 @@ use flashlock_trial::buyers::{CHECKOUT_TIME, NON_PAYER_EVERY};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::CHECKOUT;
 
+use super::condition::labelled;
 use super::decision::rate_cell;
 use super::performance::{comparison_cells, metrics_table};
 use crate::by_id;
@@ -19,7 +20,7 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
     if !others.is_empty() && !run.is_partial() && !run.is_own_sale() {
         sections.push(performance(run, &others));
     }
-    sections.extend(checkouts.iter().map(deduction));
+    sections.extend(checkouts.iter().map(|design| deduction(run, design)));
     sections
 }
 
@@ -59,14 +60,15 @@ fn performance(run: &Run, designs: &[Alternative]) -> Section {
             ]
         },
     );
+    let variants = Vec::from_iter(designs.iter().map(|design| design.row));
     Section::new(
         text!("designs-title"),
         text!("designs-note"),
-        Table::new(headings, rows),
+        labelled(run, &variants, Table::new(headings, rows)),
     )
 }
 
-fn deduction(design: &Alternative) -> Section {
+fn deduction(run: &Run, design: &Alternative) -> Section {
     let load = text!(
         "deduct-note",
         stock = u64::from(design.row.trial.load.stock),
@@ -76,6 +78,6 @@ fn deduction(design: &Alternative) -> Section {
     Section::new(
         text!("deduct-title"),
         Text::Sentences(vec![load, design.purpose.clone()]),
-        metrics_table(CHECKOUT, &[design.baseline, design.row]),
+        metrics_table(run, CHECKOUT, &[design.baseline, design.row]),
     )
 }

@@ -6,14 +6,15 @@ use flashlock_service::domain::activity::Guard;
 use flashlock_trial::metric;
 use flashlock_trial::metrics::outage::{FAILED_BUYERS, LONGEST_GAP};
 
-use super::{distinct, shell_word};
+use super::condition::labelled;
+use super::{distinct, inconclusive, shell_word};
 use crate::by_id;
 use crate::run::{Expectation, FaultVerdict, Row, Run};
 
 /// A wider grid is split into several tables.
 const GRID_COLUMNS_MAX: usize = 7;
 
-/// Returns the strategy × fault grid, followed by a list of all scenarios.
+/// Returns the strategy × fault grid.
 pub(super) fn sections(run: &Run) -> Vec<Section> {
     let faults = distinct(
         in_matrix_order(run)
@@ -27,7 +28,6 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
 
     if let Some(first) = sections.first_mut() {
         first.note = Text::Sentences(vec![text!("faults-note"), predictions(run)]);
-        sections.push(details(run).collapsed());
     }
     sections
 }
@@ -104,6 +104,7 @@ fn strategies(run: &Run) -> Vec<&Row> {
 }
 
 fn grid(run: &Run, faults: &[Text]) -> Table {
+    let mut shown = Vec::new();
     let mut rows = Vec::new();
     for strategy in strategies(run) {
         let label = strategy.strategy_label();
@@ -113,10 +114,11 @@ fn grid(run: &Run, faults: &[Text]) -> Table {
             .collect();
         if cells.iter().any(|cell| !matches!(cell, Cell::Missing)) {
             cells.insert(0, Cell::Text(label));
+            shown.push(strategy);
             rows.push(cells);
         }
     }
-    Table::new(faults.to_vec(), rows)
+    labelled(run, &shown, Table::new(faults.to_vec(), rows))
 }
 
 fn grid_cell(run: &Run, strategy: &Text, fault: &Text) -> Cell {
@@ -158,7 +160,8 @@ pub(in crate::report) fn verdict_cell(index: usize, row: &Row) -> Cell {
     }
 }
 
-fn details(run: &Run) -> Section {
+/// Lists all scenarios, if the run has any.
+pub(super) fn details(run: &Run) -> Option<Section> {
     let headings = [
         text!("result"),
         text!("faults-predicted"),
@@ -182,11 +185,13 @@ fn details(run: &Run) -> Section {
             Cell::value(row.metric(FAILED_BUYERS)),
         ]
     });
-    Section::new(
+    let scenarios = Vec::from_iter(run.faults());
+    let section = Section::new(
         text!("faults-title"),
         text!("faults-details-note"),
-        Table::new(headings, rows),
-    )
+        labelled(run, &scenarios, Table::new(headings, rows)),
+    );
+    (!scenarios.is_empty()).then_some(section)
 }
 
 /// Returns a timeline for each scenario. Those that are not featured open from the grid.
@@ -222,10 +227,7 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
 
 /// Explains the result of the scenario at `index`, with its timeline if it has one.
 pub(in crate::report) fn scenario(index: usize, row: &Row) -> Section {
-    let note = Text::Sentences(vec![
-        row.fault_explanation(),
-        consequence(row.observed_verdict()),
-    ]);
+    let note = Text::Sentences(vec![row.fault_explanation(), consequence(row)]);
     let mut section = Section::new(row.label(), note, Table::default());
     section.command = Some(format!("flashlock faults {}", shell_word(scenario_name(row))).into());
     match row.timeline.clone() {
@@ -286,10 +288,10 @@ fn verdict_label(verdict: FaultVerdict) -> Text {
     }
 }
 
-fn consequence(verdict: FaultVerdict) -> Text {
-    match verdict {
+fn consequence(row: &Row) -> Text {
+    match row.observed_verdict() {
         FaultVerdict::Ok => text!("consequence-safe"),
-        FaultVerdict::Unknown => text!("consequence-unknown"),
+        FaultVerdict::Unknown => text!("consequence-unknown", cause = inconclusive::cause(row)),
         FaultVerdict::Violated => text!("consequence-violated"),
         FaultVerdict::Oversold { units } => text!("consequence-oversold", units = units),
     }

@@ -5,9 +5,11 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Conclusion, format_number};
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::check::Verdict;
 use flashlock_trial::definition::Design;
 
+use super::overview;
 use super::rates::rate;
 use crate::run::{Row, Run, Standing};
 
@@ -17,7 +19,7 @@ const ROUND_TRIPS_UNDER_LOCK: u16 = 7;
 
 /// Returns the answer, if the run measured `update-last` and the same order under a lock.
 pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
-    let (update, lock) = rivals(run)?;
+    let (update, lock) = rivals_in_own_code(run)?;
     let mut sentences = vec![text!(
         "answer-ratio",
         rate = format_number(rate(update)),
@@ -40,14 +42,17 @@ pub(super) fn with_evidence(
     } else {
         text!("answer-faster-lock")
     };
-    let mut sentences = vec![text!("answer-round-trips", count = under_lock(run))];
+    let mut sentences = vec![text!(
+        "answer-round-trips",
+        count = round_trips_under_lock(run)
+    )];
     sentences.extend(evidence);
     Conclusion::new(headline, vec![Text::Sentences(sentences)])
 }
 
 /// States the round trips for a chart, if the run has both designs.
 pub(super) fn counts(run: &Run) -> Option<Text> {
-    rivals(run).map(|_| text!("chart-round-trips", count = under_lock(run)))
+    rivals_in_own_code(run).map(|_| text!("chart-round-trips", count = round_trips_under_lock(run)))
 }
 
 pub(super) fn differ(run: &Run, row: &Row, other: &Row) -> bool {
@@ -57,12 +62,32 @@ pub(super) fn differ(run: &Run, row: &Row, other: &Row) -> bool {
     )
 }
 
-fn under_lock(run: &Run) -> u16 {
+pub(in crate::report) fn round_trips_under_lock(run: &Run) -> u16 {
     ROUND_TRIPS_UNDER_LOCK + u16::from(run.plan.extra_statements)
 }
 
+/// Returns the update and the lock that the opening compares: those in the reader's own code, or else
+/// the service's conditional update and its fastest lock.
+pub(in crate::report) fn rivals(run: &Run) -> Option<(&Row, &Row)> {
+    rivals_in_own_code(run).or_else(|| {
+        let rows = passed_strategies(run);
+        let find = |is_wanted: fn(StrategyKind) -> bool| {
+            rows.iter().copied().find(|row| is_wanted(row.strategy()))
+        };
+        find(|kind| kind == StrategyKind::DbConditionalUpdate).zip(find(|kind| kind.has_lock()))
+    })
+}
+
+/// Returns the measurement of each strategy whose checks have passed, the fastest first.
+pub(super) fn passed_strategies(run: &Run) -> Vec<&Row> {
+    let mut rows = overview::measurements(run, overview::main_field(run));
+    rows.retain(|row| rate(row) > 0.0 && row.worst() < Verdict::Unknown);
+    rows.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
+    rows
+}
+
 /// Returns `update-last` and the fastest lock around an ordinary transaction, if their checks have passed.
-fn rivals(run: &Run) -> Option<(&Row, &Row)> {
+fn rivals_in_own_code(run: &Run) -> Option<(&Row, &Row)> {
     let design = |design: Design| {
         let row = run
             .ordinary()

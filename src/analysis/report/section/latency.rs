@@ -4,6 +4,7 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Section, Table, format_number};
 use flashlock_trial::metric;
 
+use super::condition::labelled;
 use super::decision::shortlist;
 use crate::by_id;
 use crate::run::{Row, Run, TYPICAL_LOAD_PERCENT};
@@ -73,6 +74,7 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
             .filter(|row| row.is_candidate())
     };
     let mut note = vec![text!("latency-note")];
+    let mut loads = Vec::new();
     let mut rows = Vec::new();
 
     for row in main_rows() {
@@ -86,12 +88,13 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
             } else {
                 Cell::value(run.capacity(row))
             };
-            let mut cells = vec![Cell::Text(row.label()), capacity];
+            let mut cells = vec![Cell::Text(row.configuration_label()), capacity];
             cells.extend(LATENCY_METRICS.map(|name| Cell::value(load.metric(name))));
             let delay = load
                 .figure(metric::LATE_P99_MS)
                 .filter(|_| load.is_client_bound());
             cells.push(Cell::number(delay));
+            loads.push(row);
             rows.push(cells);
         }
     }
@@ -119,7 +122,7 @@ pub(super) fn latency(run: &Run) -> Option<Section> {
         Section::new(
             text!("latency-title"),
             Text::Sentences(note),
-            Table::new(headings, rows),
+            labelled(run, &loads, Table::new(headings, rows)),
         )
     })
 }

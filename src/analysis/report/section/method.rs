@@ -6,12 +6,12 @@ use flashlock_service::domain::activity::Guard;
 use flashlock_trial::metric;
 
 use super::command::command;
-use super::notes;
+use super::{condition, notes};
 use crate::by_id;
 use crate::run::{DURABILITY_FIELD, Row, Run};
 
 /// Describes the method, with the control, the A/A ratio and anything that disturbed the run.
-pub(super) fn method(run: &Run) -> Section {
+pub(super) fn method(run: &Run, has_map: bool) -> Section {
     if run.results().is_empty() {
         return Section::new(
             text!("validity-title"),
@@ -33,7 +33,11 @@ pub(super) fn method(run: &Run) -> Section {
             stock = i64::from(row.trial.load.stock)
         ))
     });
-    let a_a_ratio = Cell::value(run.a_a_ratio(run.headline_condition()));
+    let a_a_ratios = run.conditions().into_iter().map(|it| {
+        let mut name = vec![text!("validity-a-a-ratio")];
+        name.extend(condition::label(run, it));
+        vec![Cell::list(name), Cell::value(run.a_a_ratio(it))]
+    });
 
     let planned = run.plan.blocks;
     let completed = run
@@ -51,14 +55,14 @@ pub(super) fn method(run: &Run) -> Section {
         .filter_map(|row| row.figure(metric::BUYERS_CORES));
     let cores = Cell::number(cores.reduce(f64::max));
 
-    let mut rows = vec![
-        vec![Cell::Text(text!("validity-control")), oversold],
-        vec![Cell::Text(text!("validity-a-a-ratio")), a_a_ratio],
+    let mut rows = vec![vec![Cell::Text(text!("validity-control")), oversold]];
+    rows.extend(a_a_ratios);
+    rows.extend([
         vec![Cell::Text(text!("validity-blocks")), blocks],
         vec![Cell::Text(text!("validity-generator")), cores],
         vec![Cell::Text(text!("validity-client-bound")), client_bound],
         vec![Cell::Text(text!("validity-disturbed")), disturbed],
-    ];
+    ]);
     rows.retain(|row| !matches!(row[1], Cell::Missing));
     let table = Table::new([Text::EMPTY], rows);
     let mut note = vec![if run.is_own_sale() {
@@ -66,6 +70,12 @@ pub(super) fn method(run: &Run) -> Section {
     } else {
         text!("validity-note")
     }];
+    if run.a_a_run(run.headline_condition()).is_some() {
+        note.push(text!("method-a-a"));
+    }
+    if has_map && !run.is_own_sale() {
+        note.push(text!("method-choice"));
+    }
     if run.has_slices() {
         note.insert(0, text!("method-slices"));
     }
@@ -90,7 +100,14 @@ pub(super) fn limitations(run: &Run) -> Section {
     let mut sentences = vec![machine];
     sentences.extend(notes::flattery(run));
     sentences.extend(notes::lower_bounds(run));
-    sentences.extend([text!("limitations-intervals"), text!("limitations-note")]);
+    let mut metrics = run.rows().iter().flat_map(|row| row.figures.values());
+    if metrics.any(|metric| metric.interval.is_some()) {
+        sentences.push(text!("limitations-intervals"));
+    }
+    sentences.push(text!("limitations-note"));
+    if run.choices().any(|row| row.throughput().is_some()) {
+        sentences.push(text!("limitations-closed-loop"));
+    }
     Section::new(
         text!("limitations-title"),
         Text::Sentences(sentences),
@@ -105,11 +122,7 @@ fn results_where(run: &Run, predicate: fn(&Row) -> bool) -> Cell {
         .filter(|row| predicate(row))
         .map(Row::label)
         .collect();
-    if labels.is_empty() {
-        Cell::Text(text!("validity-none"))
-    } else {
-        Cell::list(labels)
-    }
+    Cell::list(labels)
 }
 
 /// Lists the run's options and the settings that the machine and the servers reported.
@@ -135,16 +148,21 @@ pub(super) fn environment(run: &Run) -> Section {
 }
 
 /// Lists the commands that repeat the run or analyse it again.
-pub(super) fn reproduction(run: &Run, dir: &str) -> Section {
-    let rows = [
+pub(super) fn reproduction(run: &Run, dir: &str, has_map: bool) -> Section {
+    let mut rows = vec![
         vec![
             Cell::Text(text!("reproduce-run")),
             Cell::text(command(run, dir)),
         ],
         command_row(text!("reproduce-report"), format!("report {dir}")),
         command_row(text!("reproduce-check"), format!("check {dir}")),
-        command_row(text!("reproduce-advise"), format!("advise --run {dir}")),
     ];
+    if has_map {
+        rows.push(command_row(
+            text!("reproduce-advise"),
+            format!("advise --run {dir}"),
+        ));
+    }
     let table = Table::new([Text::EMPTY], rows);
     Section::new(text!("reproduce-title"), Text::EMPTY, table)
 }

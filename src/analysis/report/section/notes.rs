@@ -14,6 +14,9 @@ use super::distinct;
 use crate::by_id;
 use crate::run::{Row, Run};
 
+/// Follows a figure that was not measured, in the messages of every language.
+const DERIVED_MARK: char = '†';
+
 /// Warns if the run had so little of the processor that its answer could be wrong.
 pub(in crate::report) fn busy_machine(run: &Run) -> Option<Text> {
     let percent = |name| run.machine_fact(name)?.parse::<u64>().ok();
@@ -182,6 +185,13 @@ pub(super) fn flattery(run: &Run) -> Option<Text> {
     let single: Vec<_> = single.map(|server| by_id::server(server.into())).collect();
     let is_relevant = !single.is_empty() && run.has_single_nodes();
     is_relevant.then(|| text!("summary-flattery", servers = Text::List(single)))
+}
+
+/// Explains the mark of a figure that follows from a setting, if any of `texts` has it.
+pub(super) fn derived<'a>(texts: impl IntoIterator<Item = &'a Text>) -> Option<Text> {
+    let mut texts = texts.into_iter();
+    let is_marked = texts.any(|text| text.to_string().contains(DERIVED_MARK));
+    is_marked.then(|| text!("summary-derived"))
 }
 
 /// Names the results that the load generator limited.

@@ -4,40 +4,24 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Chart, Section, Status, Table};
 use flashlock_trial::check::Verdict;
 use flashlock_trial::definition::Front;
-use flashlock_trial::metrics::refusal;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
 
 use super::decision::rate_cell;
 use super::explanation::{JAVA_DIRECTORY, description, java_methods};
-use super::rates::{bars, chart_title, orders_cell, rate, refusals_cell, round_trips_cell, titled};
+use super::rates::{bars, chart_title, rate, round_trips_cell};
 use super::setup;
-use crate::by_id;
 use crate::run::{Row, Run};
 
-/// Lists the designs under the summary's condition, fastest first.
-pub(super) fn table(run: &Run) -> Table {
-    let headings = [
-        text!("decision-throughput"),
-        by_id::metric(refusal::RATE),
-        text!("chapter-safety"),
-    ];
-    let rows = fastest_first(run).into_iter().map(|(row, measured)| {
-        vec![
-            Cell::Text(row.design_label()),
-            orders_cell(run, Some(measured)),
-            refusals_cell(run, Some(measured)),
-            safety(run, row),
-        ]
-    });
-    let mut table = Table::new(headings, rows);
-    table.headings[0] = titled(run, text!("ordinary-heading"));
-    table
-}
-
-/// Tabulates the designs under every condition that measured them.
+/// Tabulates the designs under every condition that measured them, unless the summary has the only one.
 pub(super) fn section(run: &Run) -> Option<Section> {
-    run.ordinary().next()?;
-    let conditions = run.measured_conditions();
+    let mut conditions = run.measured_conditions();
+    conditions.retain(|condition| {
+        let mut measured = run.ordinary().filter_map(|row| run.at(row, *condition));
+        measured.any(|row| row.throughput().is_some())
+    });
+    if conditions.len() < 2 {
+        return None;
+    }
     let mut headings: Vec<_> = conditions.iter().map(|it| it.label(run)).collect();
     headings.push(text!("round-trips-heading"));
 
@@ -47,10 +31,11 @@ pub(super) fn section(run: &Run) -> Option<Section> {
         cells.push(round_trips_cell(run, row));
         cells
     });
-    let note = Text::Sentences(vec![
-        text!("ordinary-note", file = JAVA_DIRECTORY),
-        text!("slope-note"),
-    ]);
+    let table = Table::new(headings, rows);
+    let mut note = vec![text!("ordinary-rates")];
+    if table.headings.contains(&text!("round-trips-heading")) {
+        note.push(text!("slope-note"));
+    }
     let measured = Vec::from_iter(fastest_first(run).into_iter().map(|(_, measured)| measured));
     Some(Section {
         chart: bars(run, &measured, Row::design_label).map(|plot| Chart {
@@ -59,7 +44,7 @@ pub(super) fn section(run: &Run) -> Option<Section> {
             caption: caption(run),
             plot,
         }),
-        ..Section::new(text!("ordinary-title"), note, Table::new(headings, rows))
+        ..Section::new(text!("ordinary-title"), Text::Sentences(note), table)
     })
 }
 
@@ -77,7 +62,8 @@ pub(super) fn designs(run: &Run) -> Option<Section> {
         [text!("decision-mechanism"), text!("ordinary-method")],
         rows,
     );
-    Some(Section::new(text!("ordinary-designs"), Text::EMPTY, table))
+    let note = text!("ordinary-note", file = JAVA_DIRECTORY);
+    Some(Section::new(text!("ordinary-designs"), note, table))
 }
 
 /// Tells the unsafe design `lua` from the safe ones with similar names, if the run has it.

@@ -3,9 +3,12 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Section, Table};
 use flashlock_service::domain::activity::Guard;
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::metrics::refusal;
+use flashlock_trial::metrics::steady::{P50, P99};
 
-use super::decision::worst_stall;
+use super::contender::design_safety;
+use super::decision::{self, worst_stall};
 use super::entry::{Entry, entries, label};
 use super::rates::{
     bars, chart_title, is_open_loop, orders_cell, refusals_cell, speed_cell, titled,
@@ -22,25 +25,14 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
     let entries = entries(run);
     let (locks, alternatives): (Vec<_>, Vec<_>) = entries.iter().partition(|it| it.is_lock());
     let tables = vec![
-        table(run, text!("summary-locks"), &locks),
-        table(run, text!("summary-alternatives"), &alternatives),
+        service_table(run, text!("summary-locks"), &locks),
+        service_table(run, text!("summary-alternatives"), &alternatives),
+        own_code_table(run),
         sweep_table(run, &entries),
-        ordinary::table(run),
-        steady::table(run),
     ];
-    let mut cells = tables.iter().flat_map(|table| &table.rows).flatten();
-    let has_star = cells.any(|cell| matches!(cell, Cell::Starred(_)));
-
-    let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
-    notes.push(text!("summary-columns"));
-    notes.extend(steady::note(run).filter(|_| run.plan.locks.is_empty()));
-    notes.extend(worst_stall(run));
-    notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
-    notes.extend(setup::batch_clients(run));
-    notes.extend(ordinary::lua_note(run));
     Conclusion {
+        notes: legend(run, &tables, &entries),
         tables,
-        notes,
         ..Conclusion::new(
             text!("summary-compare"),
             Vec::from_iter(notes::fencing(run)),
@@ -48,11 +40,56 @@ pub(super) fn conclusion(run: &Run) -> Conclusion {
     }
 }
 
+/// Explains the columns and the marks that `tables` have.
+fn legend(run: &Run, tables: &[Table], entries: &[Entry]) -> Vec<Text> {
+    let cells = || tables.iter().flat_map(|table| &table.rows).flatten();
+    let has_column = |heading: Text| {
+        let mut shown = tables.iter().filter(|table| !table.rows.is_empty());
+        shown.any(|table| table.headings.contains(&heading))
+    };
+    let rows = || entries.iter().flat_map(|entry| &entry.rows);
+    let has_pauses = rows().any(|row| run.confirmed_faults(row).next().is_some());
+
+    let mut rates = Vec::new();
+    if rows().any(|row| row.is_batched()) {
+        rates.push(text!("summary-batching"));
+    }
+    rates.extend(setup::batch_clients(run));
+    if has_column(by_id::metric(refusal::RATE)) {
+        rates.push(text!("summary-refusals"));
+    }
+    if rows().any(|row| row.has_guard(Guard::Fence)) {
+        rates.push(text!("summary-fenced-rates"));
+    }
+    if rows().any(|row| row.is_candidate() && !row.strategy().has_lock()) && has_pauses {
+        rates.push(text!("summary-no-fence-needed"));
+    }
+    if rows().any(|row| row.strategy() == StrategyKind::DbAdvisory) {
+        rates.push(text!("summary-advisory"));
+    }
+
+    let has_star = cells().any(|cell| matches!(cell, Cell::Starred(_)));
+    let mut notes = Vec::from_iter(has_star.then(|| text!("summary-processor-bound")));
+    notes.extend((!rates.is_empty()).then_some(Text::Sentences(rates)));
+    notes.extend(steady::note(run).filter(|_| run.plan.locks.is_empty()));
+    if has_column(text!("locks-outage")) {
+        notes.push(text!("summary-outage"));
+    }
+    notes.extend(decision::other_condition(run));
+    notes.extend(worst_stall(run).filter(|_| has_pauses));
+    notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
+    notes.extend(ordinary::lua_note(run));
+
+    let derived = notes::derived(cells().filter_map(Cell::verdict).chain(&notes));
+    notes.extend(derived);
+    notes
+}
+
 /// Lists strategies under the summary's condition. Columns that the run did not measure are omitted.
-fn table(run: &Run, title: Text, entries: &[&Entry]) -> Table {
+fn service_table(run: &Run, title: Text, entries: &[&Entry]) -> Table {
     let condition = run.headline_condition();
     let mut headings = speed_headings(run).to_vec();
-    headings.push(by_id::metric(refusal::RATE));
+    headings.extend(measure_headings());
     let guards = [
         text!("summary-unfenced"),
         text!("summary-lease"),
@@ -64,16 +101,54 @@ fn table(run: &Run, title: Text, entries: &[&Entry]) -> Table {
         let measured = FIELDS.map(|field| entry.row(field, condition));
         let mut cells = vec![Cell::Text(label(entry.rows[0]))];
         cells.extend(measured.map(|row| speed_cell(run, row)));
-        cells.push(refusals_cell(
+        cells.extend(measure_cells(
             run,
-            measured[0].or(measured[1]).filter(|_| !is_open_loop(run)),
+            &Vec::from_iter(measured.into_iter().flatten()),
         ));
         cells.extend(GUARDS.map(|guard| entry.pause_cell(guard)));
         cells
     });
     let mut table = Table::new(headings, rows);
-    table.headings[0] = titled(run, title);
+    table.headings[0] = titled(run, text!("summary-in-service", subject = title));
     table
+}
+
+/// Lists the ordinary transactions under the summary's condition, fastest first.
+fn own_code_table(run: &Run) -> Table {
+    let mut headings = vec![text!("decision-throughput")];
+    headings.extend(measure_headings());
+    headings.push(text!("chapter-safety"));
+    let rows = ordinary::fastest_first(run)
+        .into_iter()
+        .map(|(row, measured)| {
+            let mut cells = vec![
+                Cell::Text(row.design_label()),
+                orders_cell(run, Some(measured)),
+            ];
+            cells.extend(measure_cells(run, &[measured]));
+            cells.push(design_safety(run, row));
+            cells
+        });
+    let mut table = Table::new(headings, rows);
+    table.headings[0] = titled(run, text!("summary-in-own-code"));
+    table
+}
+
+fn measure_headings() -> [Text; 4] {
+    let [refusals, p50, p99] = [refusal::RATE, P50, P99].map(by_id::metric);
+    [refusals, p50, p99, text!("locks-outage")]
+}
+
+/// Shows each figure of the first of a design's `rows` that has it.
+fn measure_cells(run: &Run, rows: &[&Row]) -> [Cell; 4] {
+    let refusing = rows.iter().find(|row| row.figure(refusal::RATE).is_some());
+    let [p50, p99] = steady::cells(run, rows);
+    // The summary of a replicated run has a table of outages.
+    let outage = match rows.first() {
+        Some(row) if !run.is_replicated() => decision::crash_cell(run, row),
+        _ => Cell::Missing,
+    };
+    [refusals_cell(run, refusing.copied()), p50, p99, outage]
 }
 
 /// Shows the throughput at both ends of a sweep.

@@ -38,6 +38,7 @@ pub(super) fn summary(run: &Run, dir: &str) -> Summary {
     let featured = ranking.recommended().or_else(|| ranking.closest());
 
     let mut notes = Vec::from_iter(featured.filter(|_| is_ranked).map(|it| risks(run, it.row)));
+    notes.extend(notes::derived(&notes));
     notes.extend(notes::not_run(run));
     notes.extend(assumption(run, &requirements));
     notes.push(provenance(run));
@@ -64,10 +65,10 @@ pub(super) fn details(run: &Run) -> Option<Section> {
         patience = PATIENCE.as_secs(),
         limit = SALE_LIMIT.as_secs()
     );
-    (!rows.is_empty()).then(|| Section::new(text!("own-sale-title"), note, sale_table(&rows)))
+    (!rows.is_empty()).then(|| Section::new(text!("own-sale-title"), note, sale_table(run, &rows)))
 }
 
-pub(super) fn sale_table(rows: &[&Row]) -> Table {
+pub(super) fn sale_table(run: &Run, rows: &[&Row]) -> Table {
     let shown = [
         metric::OFFERED_PER_S,
         metric::ACCEPTED_P99_MS,
@@ -75,7 +76,7 @@ pub(super) fn sale_table(rows: &[&Row]) -> Table {
     ];
     let mut metrics = OWN_SALE.to_vec();
     metrics.extend(LATENCY.iter().filter(|metric| shown.contains(&metric.name)));
-    metrics_table(&metrics, rows)
+    metrics_table(run, &metrics, rows)
 }
 
 pub(super) fn load_label(row: &Row) -> Option<Text> {

@@ -6,6 +6,8 @@ use flashlock_trial::definition::Workload;
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{ANSWERS, COST, FLOW, Metric, SPEED, refusal};
 
+use super::condition::labelled;
+use super::decision::rate_cell;
 use crate::by_id;
 use crate::run::{Condition, Incomparable, Row, Run, Standing};
 
@@ -30,32 +32,20 @@ pub(super) fn throughput(run: &Run) -> Option<Section> {
         cells
     });
 
-    let mut note = vec![base_note(run), text!("throughput-note")];
-    note.extend(
-        reference.map(|(reference, _)| text!("ranking-note", reference = reference.label())),
-    );
-    note.retain(|sentence| *sentence != Text::EMPTY);
-    let section = Section::new(
-        text!("throughput-title"),
-        Text::Sentences(note),
-        Table::new(headings, cells),
-    );
-    let section = if run.curves().is_empty() {
-        section
-    } else {
-        section.collapsed()
-    };
-    (!rows.is_empty()).then_some(section)
+    let table = labelled(run, &rows, Table::new(headings, cells));
+    let mut note = vec![text!("throughput-note")];
+    if let Some((reference, _)) = reference.filter(|_| rows.len() > 1) {
+        note.push(text!("ranking-note", reference = reference.label()));
+    }
+    let section = Section::new(text!("throughput-title"), Text::Sentences(note), table);
+    (!rows.is_empty()).then(|| section.collapsed())
 }
 
 /// Reports the resources used per order, and the number of inconclusive responses.
 pub(super) fn cost(run: &Run) -> Option<Section> {
     let rows: Vec<_> = run.choices().collect();
-    let table = metrics_table(&[COST, ANSWERS].concat(), &rows);
-    let mut note = vec![base_note(run), text!("cost-note")];
-    note.retain(|sentence| *sentence != Text::EMPTY);
-    (!rows.is_empty())
-        .then(|| Section::new(text!("cost-title"), Text::Sentences(note), table).collapsed())
+    let table = metrics_table(run, &[COST, ANSWERS].concat(), &rows);
+    (!rows.is_empty()).then(|| Section::new(text!("cost-title"), text!("cost-note"), table))
 }
 
 /// Reports both rates under the summary's condition, and what each buyer costs the database.
@@ -74,31 +64,20 @@ pub(super) fn database_cost(run: &Run) -> Option<Section> {
 
     let designs = run.ordinary().chain(run.choices());
     let measured = designs.filter_map(|row| run.at(row, run.headline_condition()));
-    let rows: Vec<_> = measured
-        .filter_map(|row| {
-            let mut cells = vec![
-                Cell::Text(row.configuration_label()),
-                Cell::Rate(row.throughput()?),
-                Cell::Rate(row.metric(refusal::RATE)?),
-            ];
-            cells.extend(costs.map(|name| Cell::number(row.figure(name))));
-            Some(cells)
-        })
-        .collect();
-    (!rows.is_empty()).then(|| {
-        Section::new(
-            text!("buyers-title"),
-            text!("buyers-note"),
-            Table::new(headings, rows),
-        )
-    })
-}
-
-/// Says that a table is not about the condition of the summary, if it is not.
-fn base_note(run: &Run) -> Text {
-    run.varied_parameter().map_or(Text::EMPTY, |parameter| {
-        text!("base-note", parameter = parameter.to_string())
-    })
+    let rows = Vec::from_iter(
+        measured.filter(|row| row.throughput().is_some() && row.metric(refusal::RATE).is_some()),
+    );
+    let cells = rows.iter().map(|row| {
+        let mut cells = vec![
+            Cell::Text(row.configuration_label()),
+            rate_cell(Some(row)),
+            row.metric(refusal::RATE).map_or(Cell::Missing, Cell::Rate),
+        ];
+        cells.extend(costs.map(|name| Cell::number(row.figure(name))));
+        cells
+    });
+    let table = labelled(run, &rows, Table::new(headings, cells));
+    (!rows.is_empty()).then(|| Section::new(text!("buyers-title"), text!("buyers-note"), table))
 }
 
 /// Reports the trials with rate limits, payments and event delivery, if the run has any.
@@ -108,7 +87,7 @@ pub(super) fn whole_flow(run: &Run) -> Option<Section> {
         .iter()
         .filter(|row| row.trial.workload == Workload::WholeFlow)
         .collect();
-    let table = metrics_table(FLOW, &rows);
+    let table = metrics_table(run, FLOW, &rows);
     (!rows.is_empty()).then(|| Section::new(text!("flow-title"), text!("flow-note"), table))
 }
 
@@ -135,11 +114,9 @@ pub(super) fn comparison_cells(run: &Run, row: &Row, reference: &Row) -> [Cell; 
 }
 
 /// Tabulates `metrics` for each row, after a column that counts its sold-out trials.
-pub(super) fn metrics_table(metrics: &[Metric], rows: &[&Row]) -> Table {
-    Table::new(
-        metric_headings(metrics),
-        rows.iter().map(|row| metrics_row(metrics, row)),
-    )
+pub(super) fn metrics_table(run: &Run, metrics: &[Metric], rows: &[&Row]) -> Table {
+    let cells = rows.iter().map(|row| metrics_row(metrics, row));
+    labelled(run, rows, Table::new(metric_headings(metrics), cells))
 }
 
 fn metric_headings(metrics: &[Metric]) -> Vec<Text> {

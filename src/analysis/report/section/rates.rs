@@ -3,16 +3,17 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Bar, Cell, Panel, Plot, Status};
 use flashlock_trial::metric;
+use flashlock_trial::metrics::refusal;
 
+use super::condition;
 use super::decision::safety_problem;
-use crate::run::{Condition, Row, Run};
+use crate::run::{Condition, Row, Run, THROUGHPUT};
 
-/// Adds the summary's condition to the title of a table, if the run is a sweep.
+/// Adds the summary's condition to the title of a table, if the run has several.
 pub(super) fn titled(run: &Run, title: Text) -> Text {
-    if run.plan.vary.is_some() {
-        Text::list([title, run.headline_condition().label(run)])
-    } else {
-        title
+    match condition::label(run, run.headline_condition()) {
+        Some(condition) => Text::list([title, condition]),
+        None => title,
     }
 }
 
@@ -28,28 +29,20 @@ pub(super) fn speed_cell(run: &Run, row: Option<&Row>) -> Cell {
             row.figure(metric::BOOKED_P50_MS),
             run.is_processor_bound(row),
         ),
-        Some(row) if row.trial.subject.is_library() => starred(
-            row.throughput().map(|it| it.value),
-            run.is_processor_bound(row),
-        ),
         _ => orders_cell(run, row),
     }
 }
 
 pub(super) fn orders_cell(run: &Run, row: Option<&Row>) -> Cell {
     row.map_or(Cell::Missing, |row| {
-        let rates = run.rates(row, Condition::of(row));
-        starred(rates.map(|it| it.orders.per_s), run.is_processor_bound(row))
+        starred(row.figure(THROUGHPUT), run.is_processor_bound(row))
     })
 }
 
 pub(super) fn refusals_cell(run: &Run, row: Option<&Row>) -> Cell {
     row.map_or(Cell::Missing, |row| {
-        let refusals = run
-            .rates(row, Condition::of(row))
-            .and_then(|it| it.refusals);
         starred(
-            refusals.map(|it| it.per_s),
+            row.figure(refusal::RATE),
             run.are_refusals_processor_bound(row),
         )
     })

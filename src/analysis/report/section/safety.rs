@@ -1,7 +1,7 @@
 //! The sections on invariants.
 
 use flashlock_document::text::text;
-use flashlock_document::{Cell, Outcome, Section, Status, Table};
+use flashlock_document::{Cell, Section, Status, Table};
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::check::{CHECKS, Check, Finding, MUTUAL_EXCLUSION, Verdict};
 use flashlock_trial::metric;
@@ -34,21 +34,22 @@ pub(super) fn violations(run: &Run, dir: &str) -> Option<Section> {
     );
     let mut section = Section::new(text!("violations-title"), text!("violations-note"), table);
     section.command = Some(format!("flashlock check {dir}").into());
-    // In a run that passed, these are only the control's expected violations.
-    Some(if run.outcome == Outcome::Held {
-        section.collapsed()
-    } else {
-        section
-    })
+    Some(section)
 }
 
-/// Tabulates the verdict on every invariant for every row.
+/// Tabulates the verdict on every row, for the invariants that applied to any.
 pub(super) fn invariants(run: &Run) -> Section {
     let control = all_rows(run).find(|row| row.validates_load());
-    let rows = all_rows(run)
-        .filter(|row| is_listed(row))
-        .map(|row| invariants_row(row, control));
-    let headings = all_checks()
+    let listed = Vec::from_iter(all_rows(run).filter(|row| is_listed(row)));
+    let checks = Vec::from_iter(all_checks().filter(|check| {
+        let mut findings = listed.iter().filter_map(|row| row.checks.get(check.id));
+        findings.any(|finding| finding.verdict != Verdict::NotTried || finding.lacks_gate())
+    }));
+    let rows = listed
+        .iter()
+        .map(|row| invariants_row(row, &checks, control));
+    let headings = checks
+        .iter()
         .map(|check| by_id::invariant_with_id(check.id))
         .chain([text!("fence-rejections")]);
     Section::new(
@@ -64,7 +65,7 @@ fn is_listed(row: &Row) -> bool {
     !is_numerous || row.worst() >= Verdict::Unknown
 }
 
-fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
+fn invariants_row(row: &Row, checks: &[&Check], overselling_control: Option<&Row>) -> Vec<Cell> {
     // Unless the control oversold under the same load, that may be too weak to expose races in an
     // unguarded lock.
     let is_unproven = overselling_control
@@ -74,7 +75,7 @@ fn invariants_row(row: &Row, overselling_control: Option<&Row>) -> Vec<Cell> {
         && row.trial.fault().is_none();
 
     let mut cells = vec![Cell::Text(row.label())];
-    for check in all_checks() {
+    for check in checks {
         let Some(finding) = row.checks.get(check.id) else {
             cells.push(Cell::Missing);
             continue;

@@ -6,6 +6,7 @@ use flashlock_trial::definition::Transactions;
 use flashlock_trial::queueing::Waits;
 use flashlock_trial::spike::SPIKE_LIMIT;
 
+use super::condition::labelled;
 use super::map::wait;
 use super::own_sale::{demand_label, load_label, sale_table};
 use crate::advise::map_of;
@@ -15,6 +16,7 @@ use crate::run::Run;
 pub(super) fn checks(run: &Run) -> Option<Section> {
     run.spikes().first().or(run.map_checks().first())?;
     let maps = [Transactions::Ordinary, Transactions::Flashlock].map(|it| map_of(run, it));
+    let mut sales = Vec::new();
     let mut rows = Vec::new();
     for cell in maps.iter().flatten() {
         for check in &cell.checks {
@@ -23,6 +25,7 @@ pub(super) fn checks(run: &Run) -> Option<Section> {
                 (true, true) => Cell::status(Status::Unknown, text!("checks-better")),
                 (true, false) => Cell::status(Status::Bad, text!("checks-worse")),
             };
+            sales.push(check.sale);
             rows.push(vec![
                 Cell::Text(check.sale.configuration_label()),
                 Cell::Text(demand_label(cell.demand)),
@@ -44,7 +47,7 @@ pub(super) fn checks(run: &Run) -> Option<Section> {
         Section::new(
             text!("checks-title"),
             text!("checks-note"),
-            Table::new(headings, rows),
+            labelled(run, &sales, Table::new(headings, rows)),
         )
     })
 }
@@ -59,6 +62,6 @@ pub(super) fn section(run: &Run) -> Option<Section> {
     Some(Section::new(
         text!("spike-title"),
         note,
-        sale_table(&spikes),
+        sale_table(run, &spikes),
     ))
 }

@@ -5,7 +5,9 @@ use flashlock_document::{Cell, Section, Status, Table, Value, format_number};
 use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady::{BUYERS, FAILED_BUYERS, P50, P99};
 
+use super::condition::labelled;
 use super::rates::{Extremes, extremes};
+use super::{LISTED_MAX, distinct};
 use crate::by_id;
 use crate::run::{Row, Run};
 
@@ -19,7 +21,7 @@ fn loads(run: &Run) -> Vec<&Row> {
 
 /// Returns the arrival rate, which all rows of a run share.
 pub(super) fn rate(run: &Run) -> Option<String> {
-    loads(run).first()?.trial.load.rate.map(format_number)
+    run.steady_rate().map(format_number)
 }
 
 /// Returns the p99 of a row that sustained the steady load.
@@ -54,37 +56,41 @@ pub(super) fn cell(run: &Run, load: Option<&Row>, metric: &str) -> Cell {
     }
 }
 
-/// Tabulates the rows that the table of locks does not have, for the summary.
-pub(super) fn table(run: &Run) -> Table {
-    let mut loads = loads(run);
-    let locks = run.lock_rows();
-    loads.retain(|load| !locks.iter().any(|row| row.has_setting_of(load)));
-    let rows = loads.into_iter().map(|load| {
-        let percentiles = [P50, P99].map(|metric| cell(run, Some(load), metric));
-        let name = Cell::text(load.trial.qualified_strategy());
-        [name].into_iter().chain(percentiles).collect()
-    });
-    let mut table = Table::new([P50, P99].map(by_id::metric), rows);
-    table.headings[0] = text!("steady-heading", rate = rate(run).unwrap_or_default());
-    table
+/// Shows the p50 and the p99 of the first of a design's `rows` that had the steady load.
+pub(super) fn cells(run: &Run, rows: &[&Row]) -> [Cell; 2] {
+    let load = (rows.iter()).find_map(|row| run.with_workload(row, Workload::Steady));
+    let is_skipped = rows
+        .first()
+        .is_some_and(|row| run.has_skipped_steady_load(row));
+    [P50, P99].map(|metric| match load {
+        None if is_skipped => Cell::Text(text!("latency-skipped")),
+        _ => cell(run, load, metric),
+    })
 }
 
 /// States the method and the number of orders, and explains the cells that have no latency.
 pub(super) fn note(run: &Run) -> Option<Text> {
     let loads = loads(run);
     let counts = loads.iter().filter_map(|load| load.figure(BUYERS));
-    let count = format_number(counts.reduce(f64::max)?);
-    let mut sentences = vec![text!("steady-note", count = count, rate = rate(run)?)];
+    let mut sentences = Vec::new();
+    if let Some(count) = counts.reduce(f64::max).map(format_number) {
+        sentences.push(text!("steady-note", count = count, rate = rate(run)?));
+    }
     sentences.extend(caveats(run));
-    Some(Text::Sentences(sentences))
+    (!sentences.is_empty()).then_some(Text::Sentences(sentences))
 }
 
-/// Explains the rows that were overloaded, or that the load generator delayed.
+/// Explains the rows that were overloaded or skipped, or that the load generator delayed.
 pub(super) fn caveats(run: &Run) -> Vec<Text> {
     let loads = loads(run);
     let mut sentences = Vec::new();
     if loads.iter().any(|load| !run.sustains(load)) {
         sentences.push(text!("steady-overloaded-note"));
+    }
+    let skipped = distinct(run.skipped_steady_loads().map(Row::design_label));
+    if let Some(rate) = rate(run).filter(|_| !skipped.is_empty()) {
+        let rows = Text::abbreviated(skipped, LISTED_MAX);
+        sentences.push(text!("latency-skipped-note", rows = rows, rate = rate));
     }
     let is_late = |load: &&&Row| load.is_client_bound();
     let late = Vec::from_iter(loads.iter().filter(is_late).map(|it| it.strategy_label()));
@@ -96,7 +102,8 @@ pub(super) fn caveats(run: &Run) -> Vec<Text> {
 
 /// Tabulates every row with its intervals and its counts.
 pub(super) fn section(run: &Run) -> Option<Section> {
-    let rows = loads(run).into_iter().map(|load| {
+    let loads = loads(run);
+    let rows = loads.iter().map(|&load| {
         let mut cells = vec![Cell::Text(load.configuration_label())];
         cells.extend(
             [P50, P99].map(|metric| match cell(run, Some(load), metric) {
@@ -108,9 +115,10 @@ pub(super) fn section(run: &Run) -> Option<Section> {
         cells
     });
     let headings = [P50, P99, BUYERS, FAILED_BUYERS].map(by_id::metric);
-    Some(Section::new(
+    let section = Section::new(
         text!("steady-heading", rate = rate(run)?),
-        Text::Sentences(vec![note(run)?, text!("steady-intervals")]),
-        Table::new(headings, rows),
-    ))
+        text!("steady-intervals"),
+        labelled(run, &loads, Table::new(headings, rows)),
+    );
+    (!loads.is_empty()).then_some(section)
 }

@@ -1,18 +1,18 @@
 //! The summary of a report on a comparison or a fault run.
 
 use flashlock_document::text::{Text, text};
-use flashlock_document::{Conclusion, Outcome, Summary};
+use flashlock_document::{Conclusion, Summary};
 use flashlock_trial::check::Verdict;
 
-use super::contender::{Contender, Group, contenders};
+use super::contender::{Contender, contenders};
 use super::decision::{self, shortlist};
-use super::{answer, brief, faults, first_chart, locks, map, notes, overview, own_sale, setup};
+use super::{
+    LISTED_MAX, answer, brief, faults, first_chart, inconclusive, locks, map, missing, notes,
+    overview, own_sale, setup,
+};
 use crate::advise::{Field, MapCell, Ranking, missing_replication, most_named};
 use crate::requirements::Requirements;
-use crate::run::{Expectation, Row, Run};
-
-/// The most names or objections that the summary lists at once.
-const LISTED_MAX: usize = 3;
+use crate::run::{Row, Run};
 
 /// `dir` is the run's directory, quoted for a shell.
 pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
@@ -25,6 +25,9 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     } else {
         of_comparison(run, cells)
     };
+    if !has_only_faults(run) && !run.is_own_sale() && !run.is_partial() {
+        summary.notes.extend(missing::sentence(run));
+    }
     summary.alert = notes::busy_machine(run);
     if run.is_partial() {
         summary.conclusions[0] = Conclusion::new(
@@ -32,14 +35,16 @@ pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
             vec![text!("summary-partial-advice")],
         );
     }
-    if run.outcome == Outcome::Unknown && run.is_ranked() && !run.results().is_empty() {
-        summary.warnings.push(text!("summary-inconclusive"));
-    }
     summary
         .warnings
         .extend(missing_replication(run, &Requirements::of(run)));
     summary.warnings.extend(problems(run));
-    summary.warnings.extend(locks::failures(run));
+    let causes = inconclusive::causes(run);
+    let is_ranked_in_part = !causes.is_empty() && run.is_ranked() && !has_only_faults(run);
+    summary.warnings.extend(causes);
+    summary
+        .warnings
+        .extend(is_ranked_in_part.then(|| text!("summary-inconclusive")));
     summary.warnings.extend(not_started(run, dir));
     summary.warnings.extend(notes::suspensions(run));
     summary.warnings.extend(notes::omissions(run));
@@ -57,12 +62,9 @@ pub(super) fn one_screen(run: &Run, cells: &[MapCell], dir: &str) -> Option<Summ
         summary.conclusions.push(locks::answer(run));
     }
 
-    let contenders = featured(run, cells);
-    let own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
-    let own_code = own_code.map(|it| it.label.clone()).collect();
-    let table = brief::table(run, contenders);
+    let table = brief::table(run, featured(run, cells));
     Some(Summary {
-        notes: [brief::notes(run, &table, own_code), summary.notes].concat(),
+        notes: [brief::notes(run, &table), summary.notes].concat(),
         tables: vec![table],
         lines_max: Summary::LINES_MAX,
         next: None,
@@ -107,24 +109,16 @@ fn of_locks(run: &Run) -> Summary {
 /// Opens with the answer and its chart, or with the reason why the run has none. The tables behind it
 /// follow, and a replicated run ends with its outages.
 fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
-    let comparison = overview::conclusion(run);
-    let mut conclusions = if cells.is_empty() {
-        let reasons = if run.is_ranked() {
-            objections(run)
-        } else {
-            vec![run.outcome.summary()]
-        };
-        vec![
-            Conclusion::new(text!("summary-no-recommendation"), reasons),
-            comparison,
-        ]
+    let opening = if !cells.is_empty() || answer::has_safe_rate(run) {
+        answer::conclusion(run, cells)
+    } else if run.is_ranked() {
+        Conclusion::new(text!("summary-no-recommendation"), objections(run))
     } else {
-        vec![
-            answer::conclusion(run, cells),
-            comparison,
-            map::conclusion(run, cells),
-        ]
+        let reasons = vec![run.outcome.summary()];
+        Conclusion::new(text!("summary-no-recommendation"), reasons)
     };
+    let mut conclusions = vec![opening, overview::conclusion(run)];
+    conclusions.extend((!cells.is_empty()).then(|| map::conclusion(run, cells)));
     conclusions[0].chart = first_chart::chart(run, &featured(run, cells));
     conclusions.extend(decision::conclusion(run));
     conclusions.extend(locks::conclusions(run));
@@ -140,7 +134,7 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
     }
 }
 
-/// Explains why there is no map although the run is ranked.
+/// Explains why there is no answer although the run is ranked.
 fn objections(run: &Run) -> Vec<Text> {
     let requirements = Requirements::default();
     let ranking = Ranking::of(run, &requirements, Field::All, run.headline_condition());
@@ -174,18 +168,16 @@ fn not_started(run: &Run, dir: &str) -> Option<Text> {
     ))
 }
 
-/// Names the rows, scenarios and files that keep the run from passing.
+/// Names the rows and scenarios that failed, and the journals that are damaged.
 fn problems(run: &Run) -> Vec<Text> {
     let trials = run
         .rows_without_faults()
-        .filter(|row| {
-            !row.is_control() && row.worst() >= Verdict::Unknown && row.failure().is_none()
-        })
+        .filter(|row| !row.is_control() && row.worst() == Verdict::Violated)
         .map(Row::label);
     let scenarios = run
         .faults()
         .iter()
-        .filter(|row| row.expectation() != Expectation::Met && row.failure().is_none())
+        .filter(|row| row.expectation().is_met() == Some(false))
         .map(|row| faults::scenario_name(row).into());
     let rows: Vec<Text> = trials.chain(scenarios).collect();
     let files = run.damaged_journals();

@@ -34,22 +34,28 @@ pub(super) fn section(run: &Run) -> Option<Section> {
         .map(|row| run.at(row, Condition::BASE).unwrap_or(row))
         .collect();
     configurations.sort_by_key(|row| row.is_batched());
-    if configurations.is_empty() {
+    // With a single value, and nothing to compare it with, the table would repeat the summary.
+    let has_rate = |row, condition| run.at(row, condition).and_then(Row::throughput).is_some();
+    let has_rates =
+        |condition: &&Condition| configurations.iter().any(|row| has_rate(row, **condition));
+    let is_repeat = conditions.iter().filter(has_rates).count() < 2 && run.plan.vary.is_none();
+    if configurations.is_empty() || is_repeat {
         return None;
     }
 
+    let table = table(run, &configurations, &conditions);
     let (title, note) = if is_network {
-        (
-            text!("network-title"),
-            Text::Sentences(vec![text!("network-note"), text!("slope-note")]),
-        )
+        let mut note = vec![text!("network-note")];
+        let has_model = configurations.iter().any(|row| run.model(row).is_some());
+        note.extend(has_model.then(|| text!("slope-note")));
+        (text!("network-title"), Text::Sentences(note))
     } else {
         (
             text!("sweep-title"),
             text!("sweep-note", parameter = parameter.to_string()),
         )
     };
-    let section = Section::new(title, note, table(run, &configurations, &conditions));
+    let section = Section::new(title, note, table);
 
     let series = series(run, &configurations, &conditions);
     if !series.iter().any(|series| series.marks.len() > 1) {

@@ -170,7 +170,7 @@ scenario-lock_blackhole-fence = 已有更新的持锁者，防护机制使该写
 scenario-long_work = 看门狗为租约续期。
 scenario-long_work-none-write-rslock = rslock 不续期，因此租约过期。
 scenario-long_work-fence-write-rslock = 租约过期，防护机制使过期写入被拒绝。
-scenario-long_work-fence-other_sku-redis-set-nx-sku-locks = 另一个 SKU 有自己的锁和防护令牌，可继续售卖。
+scenario-long_work-fence-other_sku-redis-set-nx-sku-locks = 另一个 SKU 有自己的锁和防护机制，可继续售卖。
 
 scenario-long_work_unrenewed = 持锁者用过期的读取结果覆盖了库存。
 scenario-long_work_unrenewed-lease = 持锁者在 COMMIT 前检查租约并回滚。

@@ -3,6 +3,19 @@
 const collator = new Intl.Collator(document.documentElement.lang, { numeric: true });
 
 /**
+ * Returns the text of a cell with each number as an integer of thousandths, because the collator ends
+ * a number at a comma or a decimal point.
+ *
+ * @param {HTMLTableCellElement} cell
+ * @returns {string}
+ */
+function sortKey(cell) {
+  return cell.textContent.replace(/\d+(?:,\d{3})*(?:\.\d+)?/g, (number) =>
+    String(Math.round(Number(number.replaceAll(",", "")) * 1000)),
+  );
+}
+
+/**
  * Compares two cells by their numeric value if both have one, and otherwise by their text.
  * Missing values sort last in either direction.
  *
@@ -19,7 +32,7 @@ function compareCells(a, b, direction) {
   if (a.dataset.value && b.dataset.value) {
     return direction * (Number(a.dataset.value) - Number(b.dataset.value));
   }
-  return direction * collator.compare(a.textContent, b.textContent);
+  return direction * collator.compare(sortKey(a), sortKey(b));
 }
 
 /**

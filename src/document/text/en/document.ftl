@@ -18,12 +18,13 @@ abbreviated = { $shown } and { $count } more
 
 outcome-held = Passed: no invariant was violated, except as predicted in the control and in fault scenarios.
 outcome-violated = Failed: a strategy violated an invariant under load, or a fault scenario had an unexpected result.
-outcome-unknown = Inconclusive: a check lacked data, a server did not start, or a fault could not be confirmed.
+outcome-unknown = Inconclusive: some results are missing, or could not be checked.
 outcome-not-valid = Invalid: the control did not oversell in every trial, so this load may not expose races.
 
 summary-locks = Distributed lock
 summary-omitted = Rows omitted: { $count }. Use --verbose to see all results.
 summary-path = Full report: { $path }
+appendix = report.html also has these tables, and report.json has their data: { $titles }.
 
 citation = To cite: flashlock, { $version }. Machine: { $machine }. Command: { $command }
 citation-cores = { $count } cores

@@ -18,12 +18,13 @@ abbreviated = { $shown } 及另外 { $count } 项
 
 outcome-held = 通过：除对照组和故障场景中的预期结果外，没有违反任何不变量。
 outcome-violated = 失败：有策略在负载下违反了不变量，或有故障场景的结果不符合预期。
-outcome-unknown = 无法判定：某项检查缺少数据、某个服务器未能启动，或某个故障未能确认。
+outcome-unknown = 无法判定：部分结果缺失或无法检查。
 outcome-not-valid = 无效：对照组并非每次都超卖，该负载可能无法暴露竞态条件。
 
 summary-locks = 分布式锁
 summary-omitted = 已省略 { $count } 行，使用 --verbose 查看全部结果。
 summary-path = 完整报告：{ $path }
+appendix = report.html 中还有以下表格，其数据见 report.json：{ $titles }。
 
 citation = 引用：flashlock，{ $version }。机器：{ $machine }。命令：{ $command }
 citation-cores = { $count } 核

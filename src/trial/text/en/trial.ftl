@@ -1,10 +1,11 @@
 verdict-unknown = inconclusive
 
-finding-incomplete = the journal is truncated or damaged
-finding-unbalanced = the units that a slice deducted differ from the orders that it acknowledged
-finding-missing-gate = the journal lacks the final state of the gate
-finding-missing-writes = the journal lacks the stock writes
-finding-missing-lock-events = the journal lacks the lock events
+finding-incomplete = a journal is truncated or damaged; check that the disk has space, and repeat the run
+finding-unbalanced = the units that a slice deducted differ from the orders that it acknowledged; repeat the run, and treat it as a defect of that design if it happens again
+finding-not-sold-out = the sale did not sell out within its time limit, so no "sold out" response could be checked; lower --stock, or shorten the delays
+finding-missing-gate = the journal lacks the final state of the gate; check that Redis stays reachable, and repeat the run
+finding-missing-writes = the journal lacks the stock writes; check that the database stays reachable, and repeat the run
+finding-missing-lock-events = the journal lacks the lock events; check that the lock's server stays reachable, and repeat the run
 finding-gate-not-recorded = gate not recorded
 finding-oversold = { $sold } units were sold from a stock of { $total }
 finding-lost-update = { $writer } changed the stock from { $before } to { $after }, overwriting the purchases of { $buyers }
@@ -21,7 +22,7 @@ finding-stale-writes = writes accepted with a stale fencing token: { $count }
 finding-deadlines = lock requests that missed their deadline: { $count }
 finding-responses = responses that violate the API contract: { $count }
 finding-overlapping-holds = grants while another owner held the lock: { $count }
-finding-late-holds = holds that outlasted the lease without any fault: { $count }
+finding-late-holds = holds that outlasted the lease without any fault: { $count }; use a longer lease, or less work under the lock
 
 incident-fixed = reproduced and fixed
 incident-not-reproduced = did not reproduce

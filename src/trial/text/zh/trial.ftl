@@ -1,10 +1,11 @@
 verdict-unknown = 无法判定
 
-finding-incomplete = 日志被截断或已损坏
-finding-unbalanced = 切片扣减的库存与已确认的订单数不一致
-finding-missing-gate = 日志缺少 Redis 预扣的最终状态
-finding-missing-writes = 日志缺少库存写入记录
-finding-missing-lock-events = 日志缺少锁事件
+finding-incomplete = 日志被截断或已损坏；请确认磁盘有剩余空间，然后重新运行
+finding-unbalanced = 切片扣减的库存与已确认的订单数不一致；请重新运行，若再次出现，应视为该方案的缺陷
+finding-not-sold-out = 活动未能在时限内售罄，因此无法检查“已售罄”响应；请调低 --stock，或缩短延迟
+finding-missing-gate = 日志缺少 Redis 预扣的最终状态；请确认 Redis 始终可达，然后重新运行
+finding-missing-writes = 日志缺少库存写入记录；请确认数据库始终可达，然后重新运行
+finding-missing-lock-events = 日志缺少锁事件；请确认锁服务器始终可达，然后重新运行
 finding-gate-not-recorded = 未记录 Redis 预扣
 finding-oversold = 库存 { $total } 件，却售出 { $sold } 件
 finding-lost-update = { $writer } 将库存从 { $before } 改为 { $after }，覆盖了 { $buyers } 的扣减
@@ -21,7 +22,7 @@ finding-stale-writes = { $count } 次携带过期防护令牌的写入被接受
 finding-deadlines = { $count } 次加锁请求未在截止时间前返回
 finding-responses = { $count } 个响应不符合 API 约定
 finding-overlapping-holds = 在其他持有者仍持有锁时授予锁的次数：{ $count }
-finding-late-holds = 没有任何故障时持锁时间超过租约的次数：{ $count }
+finding-late-holds = 没有任何故障时，持锁时间有 { $count } 次超过租约；请延长租约，或减少持锁期间的工作
 
 incident-fixed = 已重现并修复
 incident-not-reproduced = 未能重现

@@ -10,9 +10,7 @@ use flashlock_trial::fault::catalogue::outage::{
 };
 use flashlock_trial::metrics::outage::{FAILED_BUYERS, Failure, LEAD_IN, LONGEST_GAP};
 
-use super::not_run;
-use crate::by_id;
-use crate::report::section::{distinct, setup};
+use crate::report::section::{distinct, locks, setup};
 use crate::run::{Condition, Expectation, Row, Run};
 
 /// A shorter gap between orders is not an outage, unless a buyer failed.
@@ -69,14 +67,17 @@ fn confirmed<'a>(run: &'a Run, rows: &[&Row], fault: &Fault) -> Vec<&'a Row> {
     scenarios.filter(|it| it.is_fault_confirmed()).collect()
 }
 
-/// Returns the longest gap between orders after a process of `row`'s strategy was killed.
-pub(in crate::report::section) fn crash_outage_ms(run: &Run, row: &Row) -> Option<f64> {
+/// Shows the longest gap between orders after a process of `row` was killed, in seconds.
+pub(in crate::report::section) fn crash_cell(run: &Run, row: &Row) -> Cell {
     let mut faults = run.confirmed_faults(row);
     let crash = faults.find(|it| {
         it.scenario_id()
             .is_some_and(|id| id.fault == PROCESS_LOSS.name)
     });
-    crash?.figure(LONGEST_GAP)
+    match crash.and_then(|it| it.figure(LONGEST_GAP)) {
+        Some(ms) => Cell::number(Some(ms / 1e3)),
+        None => locks::outage_cell(run, row),
+    }
 }
 
 pub(super) fn is_measured(run: &Run, row: &Row) -> bool {
@@ -91,11 +92,29 @@ pub(super) fn headings() -> [Text; 4] {
 
 pub(super) fn cells(run: &Run, row: &Row) -> [Cell; 4] {
     columns().map(|Column { fault, target, .. }| match target {
-        Target::Node { .. } if row.trial.server().is_none() => {
+        Target::Node { .. } if row.trial.server().is_none() && was_run(run, fault) => {
             Cell::Text(text!("verdict-not-applicable"))
         }
-        _ => scenario(run, row, fault).map_or_else(not_run, |it| cell(it, target)),
+        _ => match scenario(run, row, fault) {
+            Some(scenario) => cell(scenario, target),
+            None if fault.name == PROCESS_LOSS.name => crash_trial_cell(run, row),
+            None => Cell::Missing,
+        },
     })
+}
+
+/// A run on single nodes kills the holder in a trial of its own, instead of a fault scenario.
+fn crash_trial_cell(run: &Run, row: &Row) -> Cell {
+    let measured = run.at(row, run.headline_condition());
+    match measured.map_or(Cell::Missing, |row| locks::outage_cell(run, row)) {
+        Cell::Number(seconds) => Cell::Text(text!("outage-gap", seconds = seconds.to_string())),
+        cell => cell,
+    }
+}
+
+fn was_run(run: &Run, fault: &Fault) -> bool {
+    let mut ids = run.faults().iter().filter_map(Row::scenario_id);
+    ids.any(|id| id.fault == fault.name)
 }
 
 fn cell(scenario: &Row, target: Target) -> Cell {
@@ -125,20 +144,23 @@ fn cell(scenario: &Row, target: Target) -> Cell {
     }
 }
 
-/// Explains the columns, or how to measure them.
-pub(super) fn note(run: &Run, rows: &[&Row]) -> Text {
+/// Explains the columns that the run has measured, if there are any.
+pub(super) fn note(run: &Run, rows: &[&Row]) -> Option<Text> {
     let rate = rows
         .iter()
-        .find_map(|row| scenario(run, row, &PROCESS_LOSS)?.trial.load.rate);
-    match rate {
-        Some(rate) => text!(
-            "outage-note",
-            rate = rate,
+        .find_map(|row| scenario(run, row, &PROCESS_LOSS)?.trial.load.rate)?;
+    let mut sentences = vec![text!("outage-note", rate = rate)];
+    if was_run(run, &PROCESS_FREEZE) {
+        sentences.push(text!("outage-freeze-note"));
+    }
+    if was_run(run, &NODE_LOSS) {
+        sentences.push(text!(
+            "outage-failed-note",
             killed = Failure::Killed.window().as_secs(),
             frozen = Failure::Frozen.window().as_secs()
-        ),
-        None => text!("outage-not-run"),
+        ));
     }
+    Some(Text::Sentences(sentences))
 }
 
 /// States what determines each outage, with one line for the scenarios that share a setting.
@@ -233,23 +255,10 @@ fn section(run: &Run, rows: &[&Row], column: Column) -> Option<Section> {
         is_logarithmic: false,
     };
 
-    let headings = [
-        by_id::metric(LONGEST_GAP),
-        by_id::metric(FAILED_BUYERS),
-        text!("faults-explanation"),
-    ];
-    let rows = scenarios.iter().map(|it| {
-        vec![
-            Cell::text(it.trial.strategy().to_string()),
-            Cell::number(it.figure(LONGEST_GAP)),
-            Cell::number(it.figure(FAILED_BUYERS)),
-            Cell::Text(it.fault_explanation()),
-        ]
-    });
     let section = Section::new(
         text!("outage-title", event = column.label),
         Text::EMPTY,
-        Table::new(headings, rows),
+        Table::default(),
     );
     let load = scenarios[0]
         .trial

@@ -5,7 +5,6 @@ use flashlock_document::{Cell, Status};
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::check::Verdict;
 
-use super::not_run;
 use crate::by_id;
 use crate::report::section::distinct;
 use crate::run::{Row, Run};
@@ -14,7 +13,11 @@ use crate::run::{Row, Run};
 /// matrix knows and this run did not try.
 pub(super) fn cell(run: &Run, row: &Row, guard: Guard) -> Cell {
     if guard == Guard::Fence && !row.strategy().has_lock() {
-        return Cell::Text(text!("decision-no-lease"));
+        // Without a fenced lock in the run, the whole column is left out.
+        let has_column = run.faults().iter().any(|it| it.has_guard(Guard::Fence));
+        return Cell::list(Vec::from_iter(
+            has_column.then(|| text!("decision-no-lease")),
+        ));
     }
     let trials: Vec<_> = run
         .rows()
@@ -58,7 +61,7 @@ fn without_overselling(trials: &[&Row]) -> Cell {
     match trials.iter().map(|it| it.worst()).max() {
         Some(Verdict::Violated) => Cell::status(Status::Bad, text!("verdict-violated")),
         Some(Verdict::Unknown) => Cell::status(Status::Unknown, text!("verdict-unknown")),
-        _ if faults == 0 => not_run(),
+        _ if faults == 0 => Cell::Missing,
         _ => Cell::status(Status::Good, text!("decision-no-cause", count = faults)),
     }
 }
