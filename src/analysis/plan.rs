@@ -40,6 +40,9 @@ pub struct Plan {
     pub ordinary: Vec<Design>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub locks: Vec<NamedLock>,
+    /// The lease of every library, instead of its default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
     /// The time that the adapter of a lock may take to reply, in addition to a requested wait.
     #[serde(skip)]
     pub reply_timeout: Duration,

@@ -120,6 +120,10 @@ pub struct Arguments {
     /// run then has no strategies, the designs update-last and batch, and --rtt-ms 1
     #[arg(long, num_args = 3, value_names = ["LABEL", "BACKEND", "COMMAND"])]
     lock: Vec<String>,
+    /// The lease of every lock of --lock (default: each library's own)
+    #[arg(long, value_name = "MS", requires = "lock")]
+    #[arg(value_parser = value_parser!(u64).range(1000..=120_000))]
+    lease_ms: Option<u64>,
     /// The time that an adapter may take to start or to reply, in addition to a requested wait
     #[arg(long, value_name = "SECONDS", default_value_t = 15, requires = "lock")]
     #[arg(value_parser = value_parser!(u64).range(1..=60))]
@@ -187,6 +191,7 @@ impl Arguments {
             batch_max: self.batch_max,
             ordinary: Design::all().filter(is_named).collect(),
             locks: locks::parse(&self.lock).map_err(invalid)?,
+            lease_ms: self.lease_ms,
             reply_timeout: Duration::from_secs(self.reply_timeout_s),
             database: self.database.value,
             servers: self.servers,

@@ -99,6 +99,7 @@ impl VerifyPlan {
                 _ => LEASE_MS,
             },
             defaults: false,
+            fixed_lease: false,
         };
         let timeout = Duration::from_secs(self.reply_timeout_s);
         Launch::new(&self.command[0], &self.command[1..], hello, timeout)

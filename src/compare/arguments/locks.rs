@@ -26,6 +26,14 @@ pub(super) fn parse(words: &[String]) -> Result<Vec<NamedLock>, String> {
     Ok(locks)
 }
 
+/// Replaces each single Redis with a master and its replicas under Sentinel. Unlike the other servers, it
+/// needs another kind of client, and is therefore another backend.
+pub(super) fn replicate(locks: &mut [NamedLock]) {
+    for lock in locks.iter_mut().filter(|it| it.backend == Backend::Redis) {
+        lock.backend = Backend::RedisSentinel;
+    }
+}
+
 fn parse_lock(label: &str, backend: &str, command: &str) -> Result<NamedLock, String> {
     check_label(label)?;
     let backend = Backend::from_str(backend, false).map_err(|_unknown| {
@@ -68,6 +76,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_replicated_redis_has_sentinels() {
+        let plan = try_plan("--lock a redis x --lock b redlock x --replicated").unwrap();
+        let backends = Vec::from_iter(plan.locks.iter().map(|lock| lock.backend));
+        assert_eq!(backends, [Backend::RedisSentinel, Backend::Redlock]);
+    }
+
+    #[test]
     fn a_lock_that_cannot_be_measured_is_refused() {
         let many = String::from_iter((0..=LOCKS_MAX).map(|n| format!("--lock l{n} redis x ")));
         for (arguments, message) in [
@@ -92,6 +107,9 @@ mod tests {
             "--vary crowd=8",
             "--processes 1",
             "--lock c redis-cluster x",
+            "--lease-ms 999",
+            "--lease-ms 5000 --strategies etcd",
+            "--lease-ms 5000 --ordinary flag-redis-lock",
         ] {
             let arguments = format!("--lock a redis true --lock b.2 etcd true {other}");
             try_plan(&arguments).expect_err(other);

@@ -3,7 +3,7 @@
 use flashlock_analysis::plan::Plan;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::server::DatabaseKind;
-use flashlock_trial::definition::Parameter;
+use flashlock_trial::definition::{Deduction, Parameter};
 
 use super::can_run_ordinary;
 
@@ -77,7 +77,19 @@ fn validate_locks(plan: &Plan) -> Result<(), &'static str> {
         Err("--lock needs at least two processes, because it kills one")
     } else if has_cluster && plan.conditions.rtt_ms != Some(0.0) {
         Err("redis-cluster needs --rtt-ms 0, because its nodes lead clients past the delay")
+    } else if plan.lease_ms.is_some() && has_other_locks(plan) {
+        Err(
+            "--lease-ms applies to the rows of --lock, so the run cannot also have a lock in --strategies \
+             or --ordinary; measure ours with --lock LABEL BACKEND 'flashlock adapter'",
+        )
     } else {
         Ok(())
     }
+}
+
+/// Returns whether a strategy or a design of the run has a lock.
+fn has_other_locks(plan: &Plan) -> bool {
+    let mut deductions = plan.ordinary.iter().map(|design| design.deduction);
+    deductions.any(|deduction| deduction == Deduction::RedisLock)
+        || plan.subjects().iter().any(|strategy| strategy.has_lock())
 }

@@ -96,9 +96,10 @@ impl Application {
         let mut deployment = started.map_err(|it| reports.failure().map_or(it, LabError::other))?;
 
         let library = reports.library()?;
+        let requested_lease_ms = plan.lease_ms.unwrap_or(REQUESTED_LEASE_MS);
         let facts = LibraryFacts {
-            lease_ms: library.lease_ms.unwrap_or(REQUESTED_LEASE_MS),
-            is_default_lease: library.lease_ms.is_some(),
+            lease_ms: library.lease_ms.unwrap_or(requested_lease_ms),
+            is_default_lease: library.lease_ms.is_some() && plan.lease_ms.is_none(),
             name: library.name,
             version: library.version,
             settings: library.settings,
@@ -175,8 +176,9 @@ fn launch(plan: &Plan, lock: &NamedLock, servers: Vec<String>) -> Result<Launch,
         protocol: VERSION,
         backend: lock.backend,
         servers,
-        lease_ms: REQUESTED_LEASE_MS,
+        lease_ms: plan.lease_ms.unwrap_or(REQUESTED_LEASE_MS),
         defaults: true,
+        fixed_lease: plan.lease_ms.is_some(),
     };
     let timeout = plan.reply_timeout;
     Ok(Launch::new(&program, &arguments, hello, timeout)?)

@@ -99,6 +99,9 @@ pub struct Hello {
     /// Asks for the library's own settings, whose lease then replaces `lease_ms`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub defaults: bool,
+    /// Exempts the lease from [`Self::defaults`], so that `lease_ms` applies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fixed_lease: bool,
 }
 
 /// The reply to `hello`.
@@ -111,7 +114,7 @@ pub struct Library {
     pub settings: String,
     #[serde(default)]
     pub capabilities: Capabilities,
-    /// The library's default lease, if the adapter has followed [`Hello::defaults`].
+    /// The lease that is in effect, if the adapter has followed [`Hello::defaults`].
     #[serde(default, deserialize_with = "positive_number")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
