@@ -23,6 +23,8 @@ use tokio::sync::mpsc;
 const PREFIX: &str = "verify:";
 const TIMEOUT: Duration = Duration::from_secs(1);
 const QUEUE_MAX: usize = 64;
+/// etcd grants whole seconds, and with its default election timeout at least two.
+const ETCD_LEASE_MIN: Duration = Duration::from_secs(2);
 
 struct Session {
     client: LockClient,
@@ -44,7 +46,7 @@ pub fn serve() -> LocalBoxFuture<'static, Result<(), Box<dyn Error>>> {
         else {
             return Err("the first request must be hello; see `flashlock verify --help`".into());
         };
-        let lease = if hello.defaults {
+        let lease = if hello.defaults && !hello.fixed_lease {
             LockOptions::default().ttl
         } else {
             Duration::from_millis(hello.lease_ms)
@@ -94,6 +96,7 @@ fn describe(hello: &Hello, ttl: Duration) -> Library {
     let backend = hello.backend;
     let lease = match backend {
         Backend::Zookeeper => SESSION_TIMEOUT,
+        Backend::Etcd => Duration::from_secs(ttl.as_secs()).max(ETCD_LEASE_MIN),
         _ => ttl,
     };
     Library {
