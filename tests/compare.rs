@@ -2,6 +2,7 @@
 
 mod cells;
 mod lab;
+mod libraries;
 mod load;
 mod oracle;
 mod planted;
