@@ -58,6 +58,7 @@ pub(super) fn notes(run: &Run, table: &Table) -> Vec<Text> {
         rows,
         has_pauses.then(|| text!("brief-pauses")),
         latency.map(|rate| text!("brief-latency", rate = rate)),
+        steady::batching(run),
         has_column(text!("locks-outage")).then(|| text!("brief-outage")),
     ];
     let legend = Vec::from_iter(legend.into_iter().flatten());

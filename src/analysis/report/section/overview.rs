@@ -3,7 +3,8 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Section, Table};
 use flashlock_service::domain::activity::Guard;
-use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_service::domain::strategy::{Server, StrategyKind};
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::refusal;
 use flashlock_trial::metrics::steady::{P50, P99};
 
@@ -73,7 +74,12 @@ fn legend(run: &Run, tables: &[Table], entries: &[Entry]) -> Vec<Text> {
     notes.extend((!rates.is_empty()).then_some(Text::Sentences(rates)));
     notes.extend(steady::note(run).filter(|_| run.plan.locks.is_empty()));
     if has_column(text!("locks-outage")) {
-        notes.push(text!("summary-outage"));
+        let mut sentences = vec![text!("summary-outage")];
+        let mut crashes = run.rows_with(Workload::Crash);
+        if crashes.any(|row| row.trial.server() == Some(Server::Zookeeper)) {
+            sentences.push(text!("summary-outage-tick"));
+        }
+        notes.push(Text::Sentences(sentences));
     }
     notes.extend(decision::other_condition(run));
     notes.extend(worst_stall(run).filter(|_| has_pauses));

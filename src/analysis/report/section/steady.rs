@@ -76,8 +76,16 @@ pub(super) fn note(run: &Run) -> Option<Text> {
     if let Some(count) = counts.reduce(f64::max).map(format_number) {
         sentences.push(text!("steady-note", count = count, rate = rate(run)?));
     }
+    sentences.extend(batching(run));
     sentences.extend(caveats(run));
     (!sentences.is_empty()).then_some(Text::Sentences(sentences))
+}
+
+/// Says which of the service's rates its latencies belong to, if the tables have both.
+pub(super) fn batching(run: &Run) -> Option<Text> {
+    let mut loads = run.rows_with(Workload::Steady);
+    let is_unbatched = loads.any(|load| load.trial.subject.is_strategy() && !load.is_batched());
+    (is_unbatched && run.choices().any(Row::is_batched)).then(|| text!("latency-unbatched"))
 }
 
 /// Explains the rows that were overloaded or skipped, or that the load generator delayed.

@@ -14,6 +14,9 @@ use crate::advise::{Field, MapCell, Ranking, missing_replication, most_named};
 use crate::requirements::Requirements;
 use crate::run::{Row, Run};
 
+/// A table of this many rows fits the screen, so the terminal does not shorten it to make room for warnings.
+const WHOLE_ROWS_MAX: usize = 16;
+
 /// `dir` is the run's directory, quoted for a shell.
 pub(super) fn summary(run: &Run, cells: &[MapCell], dir: &str) -> Summary {
     let mut summary = if has_only_faults(run) {
@@ -63,10 +66,15 @@ pub(super) fn one_screen(run: &Run, cells: &[MapCell], dir: &str) -> Option<Summ
     }
 
     let table = brief::table(run, featured(run, cells));
+    let lines_max = if table.rows.len() <= WHOLE_ROWS_MAX {
+        usize::MAX
+    } else {
+        Summary::LINES_MAX
+    };
     Some(Summary {
         notes: [brief::notes(run, &table), summary.notes].concat(),
         tables: vec![table],
-        lines_max: Summary::LINES_MAX,
+        lines_max,
         next: None,
         ..summary
     })
