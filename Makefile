@@ -25,7 +25,7 @@ LIBRARIES_RUN ?= run/results/libraries
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
-	@echo 'make compare   Install the servers that the run needs, build, and compare the strategies'
+	@echo 'make compare   Install the servers that the run needs, build, and compare ten designs in five minutes'
 	@echo 'make compare-libraries'
 	@echo '               Compare Redisson, Curator, other lock libraries and ours (needs Maven and Go; LOCKS="redisson curator" selects)'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
@@ -135,7 +135,11 @@ REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATE
 results-replicated-mysql: mysql release
 	$(call publish,replicated-mysql,$(REPLICATED_MYSQL_RUN),compare $(REPLICATED_MYSQL_OPTIONS))
 
-MODEL_OPTIONS := --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
+# The model is tested on the rows of the standard profile, without its further stages.
+MODEL_STRATEGIES := db-conditional-update,db-for-update,db-version,db-advisory,db-buckets,redis-lua,redis-watch
+MODEL_LOCKS := redis-set-nx,redlock,rslock,zookeeper,etcd,db-unique-insert
+MODEL_ROWS := --strategies $(MODEL_STRATEGIES),$(MODEL_LOCKS) --ordinary $(CANDIDATES),for-update,version,redis-lock,lua
+MODEL_OPTIONS := $(MODEL_ROWS) --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
 results-model: release
 	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
 
@@ -302,7 +306,7 @@ lint-js:
 	$(JS_TOOLS)/tsc --project .ci
 	$(JS_TOOLS)/tsc --project examples/adapters
 
-JAVA_ADAPTERS := redisson redisson-fair redisson-fenced spring-redis spring-jdbc shedlock lock4j curator
+JAVA_ADAPTERS := redisson redisson-fair redisson-fenced spring-redis spring-redis-pubsub spring-jdbc shedlock lock4j curator curator-semaphore
 SPRING_MAVEN := mvn --quiet --batch-mode --file examples/shops/$$shop
 
 # Status 3 means that Maven, or a library, is unavailable.

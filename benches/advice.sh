@@ -2,7 +2,7 @@
 # Scores `flashlock advise` against real sales, and prints a Markdown table.
 # Usage: advice.sh FLASHLOCK POSTGRES_RUN MYSQL_RUN OUT
 #
-# The runs are default comparisons from this machine. Advice is wrong if it ticks a design whose p99 then exceeds
+# The runs are standard comparisons from this machine. Advice is wrong if it ticks a design whose p99 then exceeds
 # twice the limit, or if it ticks none although one holds within half the limit. Each sale therefore runs the
 # ticked ordinary transactions, or the closest three if there are none, or the service's usual candidates.
 set -euo pipefail

@@ -31,8 +31,8 @@ async fn our_rate(connections: u32) -> Outcome<f64> {
     let out = tempfile::tempdir()?;
     // A batched design has twice the clients of `--crowd` per process, and the step four times those.
     let options = format!(
-        "compare --strategies db-conditional-update --batch-max 64 --rtt-ms 0 --processes 1 \
-         --blocks 5 --stock 20 --crowd {} --out",
+        "compare --profile standard --capacity-blocks 0 --strategies db-conditional-update \
+         --batch-max 64 --rtt-ms 0 --processes 1 --blocks 5 --stock 20 --crowd {} --out",
         connections / 8
     );
     // Only the rate matters here, so the exit status is ignored.

@@ -52,7 +52,7 @@ impl Cell {
 
 pub async fn check(report: Option<&Path>) -> Outcome<Vec<Row>> {
     let report =
-        report.ok_or("java-map needs --report, from flashlock compare --database mysql")?;
+        report.ok_or("java-map needs --report, from flashlock compare --profile standard --database mysql")?;
     let mut cells = serde_json::from_slice::<Report>(&std::fs::read(report)?)?.ordinary_map;
     cells.retain(|cell| cell.assessment.fit != Fit::Other && cell.buyers_per_s <= BUYERS_PER_S_MAX);
     cells.sort_by(|a, b| a.buyers_per_s.total_cmp(&b.buyers_per_s));
