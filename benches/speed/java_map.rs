@@ -19,7 +19,7 @@ const BUYERS_PER_S_MAX: f64 = 10_000.0;
 
 #[derive(Deserialize)]
 struct Report {
-    ordinary_map: Vec<Cell>,
+    map: Vec<Cell>,
 }
 
 #[derive(Deserialize)]
@@ -51,9 +51,10 @@ impl Cell {
 }
 
 pub async fn check(report: Option<&Path>) -> Outcome<Vec<Row>> {
-    let report =
-        report.ok_or("java-map needs --report, from flashlock compare --profile standard --database mysql")?;
-    let mut cells = serde_json::from_slice::<Report>(&std::fs::read(report)?)?.ordinary_map;
+    let report = report.ok_or(
+        "java-map needs --report, from flashlock compare --profile standard --database mysql",
+    )?;
+    let mut cells = serde_json::from_slice::<Report>(&std::fs::read(report)?)?.map;
     cells.retain(|cell| cell.assessment.fit != Fit::Other && cell.buyers_per_s <= BUYERS_PER_S_MAX);
     cells.sort_by(|a, b| a.buyers_per_s.total_cmp(&b.buyers_per_s));
     if cells.is_empty() {

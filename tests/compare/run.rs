@@ -123,19 +123,24 @@ fn only_the_control_and_unguarded_locks_oversell() {
     for file in ["report.md", "report.html", "plan.json", "environment.json"] {
         assert!(out.path().join(file).exists(), "{file}");
     }
-    // The same configurations ran again with latency, which the journals confirm.
+    // Every trial ran with the quick profile's delay, which the journals confirm.
     let report = report_json(out.path());
-    let round_trip_ms = |row: &Value| row["figures"]["round_trip_ms"]["value"].as_f64().unwrap();
-    assert_eq!(
-        report["curves"][0]["name"],
-        "db-conditional-update (again), rtt_ms 1"
-    );
-    for row in report["curves"].as_array().unwrap() {
-        assert!(round_trip_ms(row) >= 1.0, "{row}");
+    for row in results.iter().filter(|row| row["strategy"] != "no-lock") {
+        let round_trip_ms = row["figures"]["round_trip_ms"]["value"].as_f64();
+        assert!(round_trip_ms >= Some(1.0), "{row}");
+        assert!(row["figures"]["refusals_per_s"].is_null(), "{row}");
     }
-    assert!(results.iter().all(|row| row["trial"]["rtt_ms"] == 0.0));
+    assert_eq!(report["curves"], Value::Array(Vec::new()));
     assert_eq!(report["faults"][0]["trial"]["rtt_ms"], 1.0);
-    assert!(results[0]["model"]["round_trips_per_order"].is_number());
+
+    // The lock outlives its killed holder by most of a lease of 10 s.
+    let crashes = report["crashes"].as_array().unwrap();
+    assert_eq!(crashes.len(), 3, "{crashes:?}");
+    for row in crashes {
+        let outage_ms = row["figures"]["outage_ms"]["value"].as_f64().unwrap();
+        let has_lease = row["trial"]["strategy"] == "redis-set-nx";
+        assert_eq!(outage_ms > 6000.0, has_lease, "{row}");
+    }
     assert!(
         output.contains("1 ms added") && output.contains("fsync "),
         "{output}"
@@ -198,7 +203,7 @@ fn a_run_can_keep_only_its_reports_and_show_its_progress_in_chinese() {
     let out = tempfile::tempdir().unwrap();
     let dir = out.path().to_str().unwrap();
     let run = "compare --database sqlite --strategies db-version --batch-max 1 --blocks 1 \
-        --stock 20 --lang zh --reports-only --out";
+        --profile standard --capacity-blocks 0 --stock 20 --lang zh --reports-only --out";
     let run: Vec<_> = run.split(' ').chain([dir]).collect();
     let Finished { code, output } = flashlock(&run);
     assert_eq!(code, Some(0), "{output}");

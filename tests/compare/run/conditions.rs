@@ -58,7 +58,7 @@ fn the_readers_own_sale_serves_every_buyer() {
     let (report, output) = compare("--strategies db-version", Some(requirements));
 
     let sale = &report["results"][0];
-    assert_eq!(report["recommendation"], "db-version, batch 64");
+    assert_eq!(report["conclusion"]["name"], "db-version, batch 64");
     assert_eq!(figure(sale, "units_sold").round(), 30.0);
     assert_eq!(figure(sale, "undecided_buyers"), 0.0);
     assert!(figure(sale, "loser_p99_ms") >= figure(sale, "loser_p50_ms"));
@@ -165,7 +165,7 @@ fn an_interrupt_keeps_the_finished_trials_of_the_first_block() {
         .find(|row| row["strategy"] == "db-version")
         .unwrap();
     assert_eq!(finished["checks"]["S1"]["verdict"], "ok");
-    assert!(report["recommendation"].is_null());
+    assert!(report["conclusion"].is_null());
 }
 
 #[test]
@@ -239,6 +239,45 @@ fn pause_scenarios_run_with_work_under_the_lock() {
     }
 }
 
+/// No row reaches the rate of the steady load, because each order takes 50 ms, whether or not it is batched.
+fn assert_batches_pay_for_each_order(database: &str) {
+    let options = format!(
+        "--database {database} --strategies redis-lua --ordinary batch --blocks 1 --stock 20 \
+         --hold-ms 50 --latency-rate 25"
+    );
+    let (report, output) = compare(&options, None);
+    let rows = ["results", "ordinary"].map(|array| report[array].as_array().unwrap());
+    let mut rows = Vec::from_iter(rows.into_iter().flatten());
+    rows.retain(|row| row["strategy"] != "no-lock");
+    assert_eq!(rows.len(), 4, "unbatched, batched, async and ordinary");
+    for row in rows {
+        assert!(figure(row, "selling_rate_per_s") <= 1.0 / 0.05, "{row}");
+    }
+
+    assert_eq!(report["plan"]["steady_rate"], 25.0);
+    assert_eq!(report["latency"], Value::Array(Vec::new()));
+    assert_eq!(report["validity"]["is_partial"], false);
+    assert!(output.contains("overloaded"), "{output}");
+    let (_, preview) = output
+        .split_once("These are the orders per second")
+        .unwrap();
+    let (service, own_code) = preview.split_once("In your own code").unwrap();
+    assert!(
+        service.contains("redis-lua") && own_code.contains("batch"),
+        "{preview}"
+    );
+}
+
+#[test]
+fn batches_pay_for_each_order_on_postgres() {
+    assert_batches_pay_for_each_order("postgres");
+}
+
+#[test]
+fn batches_pay_for_each_order_on_mariadb() {
+    assert_batches_pay_for_each_order("mariadb");
+}
+
 #[test]
 fn a_slow_candidate_is_stopped_and_reports_what_it_sold() {
     let requirements =
@@ -261,7 +300,7 @@ fn a_slow_candidate_is_stopped_and_reports_what_it_sold() {
 fn a_load_beyond_this_machine_rules_nothing_out() {
     let requirements = "stock = 100\nbuyers = 100000\npeak_rate_per_s = 50000000\np99_ms = 100";
     let (report, output) = compare("--strategies db-conditional-update", Some(requirements));
-    assert!(report["recommendation"].is_null());
+    assert!(report["conclusion"]["name"].is_null());
     assert!(output.contains("could not generate your load"), "{output}");
 }
 

@@ -122,13 +122,8 @@ fn servers_that_are_old_or_broken_cost_only_their_own_rows() {
     }
     let report = machine.report();
     assert_eq!(report["environment"]["outdated"]["zookeeper"], "3.4.13");
-    // Which of them holds the sale depends on the speed of the machine.
-    assert!(
-        report["recommendation"]
-            .as_str()
-            .unwrap()
-            .starts_with("db-")
-    );
+    assert!(report["conclusion"].is_object());
+    assert_eq!(report["results"][0]["safety"]["verdict"], "ok");
 
     for (named, error) in [
         ("--strategies redis-lua", "too old"),

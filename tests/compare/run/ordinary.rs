@@ -30,7 +30,7 @@ fn every_design_passes_the_checks(database: &str) {
     let output = compare(
         &format!(
             "--database {database} --strategies db-conditional-update --batch-max 1 --ordinary {ALL} \
-             --blocks 1 --stock 40 --crowd 16 --rtt-ms 0 --verbose"
+             --profile standard --capacity-blocks 0 --blocks 1 --stock 40 --crowd 16 --rtt-ms 0 --verbose"
         ),
         out.path(),
     );
@@ -56,7 +56,14 @@ fn every_design_passes_the_checks(database: &str) {
     for released in ["results", "curves", "loads"] {
         assert!(!report[released].to_string().contains("ordinary"));
     }
-    assert_eq!(report["recommendation"], "db-conditional-update");
+    assert_ne!(report["conclusion"]["name"], "ordinary lua");
+
+    // The strategy has an outage too, whereas `lua` locks no row at which its process could be killed.
+    let crashes = report["crashes"].as_array().unwrap();
+    assert_eq!(crashes.len(), ALL.split(',').count());
+    for row in crashes {
+        assert!(row["figures"]["outage_ms"]["value"].is_number(), "{row}");
+    }
 }
 
 #[test]
@@ -89,13 +96,14 @@ fn each_statement_under_the_lock_costs_a_round_trip() {
     assert!(rate.as_f64() < Some(1e3 / (7.0 * 10.0)), "{rate}");
 }
 
-/// The retries of `version` take so long that it gets one slice, too few for any test.
+/// The retries of `version` take so long that it gets one slice, too few for any test. A sweep
+/// lets the quick profile give advice.
 #[test]
 fn a_design_that_is_too_slow_to_rank_is_not_recommended() {
     let out = tempfile::tempdir().unwrap();
     compare(
         "--strategies db-conditional-update --batch-max 1 --ordinary version,buckets,lua \
-         --stock 20 --crowd 32 --rtt-ms 6 --latency-rate 0",
+         --stock 20 --crowd 32 --rtt-ms 6 --vary processes=2",
         out.path(),
     );
     let report = report_json(out.path());

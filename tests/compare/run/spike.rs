@@ -11,7 +11,7 @@ fn check_spike(database: &str, tls: &str) {
     let options = format!(
         "--database {database} --strategies db-conditional-update,redis-lua --booking sync \
          --batch-max 64 --ordinary batch,buckets,read-first,lua-gate,flag-buckets --blocks 5 --stock 20 --rtt-ms 0 \
-         --latency-rate 0 --verbose"
+         --profile standard --capacity-blocks 0 --latency-rate 0 --verbose"
     );
     let output = compare(&options, out.path());
     assert!(output.contains("What should I build?"), "{output}");

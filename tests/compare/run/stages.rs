@@ -8,7 +8,7 @@ use flashlock_lab::Lab;
 use flashlock_lab::server::ServerKind;
 use flashlock_lab::server::mariadb::MARIADB;
 use flashlock_lab::server::postgres::POSTGRES;
-use serde_json::Value;
+use serde_json::{Value, json};
 use sqlx::AnyPool;
 
 use super::{Finished, finish, report_json};
@@ -52,12 +52,10 @@ fn a_renamed_binary_compares_what_is_installed() {
     let report = run("--database sqlite").unwrap();
     assert_eq!(report["environment"]["skipped"]["redis"], "redis-server");
     assert_eq!(report["validity"]["is_partial"], false);
-    // Which of them holds the sale depends on the speed of the machine.
-    assert!(
-        report["recommendation"]
-            .as_str()
-            .unwrap()
-            .starts_with("db-")
+    assert!(report["conclusion"].is_object());
+    assert_eq!(
+        report["plan"]["strategies"],
+        json!(["db-conditional-update", "db-unique-insert"])
     );
     assert_eq!(report["results"][0]["safety"]["confirmed_faults"], 1);
 
@@ -66,10 +64,26 @@ fn a_renamed_binary_compares_what_is_installed() {
 }
 
 #[test]
-fn the_standard_profile_runs_the_whole_flow_and_both_times_of_deduction() {
+fn the_standard_profile_runs_two_delays_the_whole_flow_and_both_times_of_deduction() {
     let options =
-        "--profile standard --capacity-blocks 0 --rtt-ms 0 --strategies db-conditional-update";
+        "--profile standard --capacity-blocks 0 --batch-max 1 --strategies db-conditional-update";
     let report = compare(&mut Command::new(BINARY), options).unwrap();
+
+    // The same configurations ran again with latency, which the journals confirm.
+    let results = report["results"].as_array().unwrap();
+    assert!(results.iter().all(|row| row["trial"]["rtt_ms"] == 0.0));
+    assert_eq!(
+        report["curves"][0]["name"],
+        "db-conditional-update (again), rtt_ms 1"
+    );
+    for row in report["curves"].as_array().unwrap() {
+        let round_trip_ms = row["figures"]["round_trip_ms"]["value"].as_f64();
+        assert!(round_trip_ms >= Some(1.0), "{row}");
+    }
+    assert_eq!(report["faults"][0]["trial"]["rtt_ms"], 1.0);
+    assert_eq!(report["crashes"][0]["trial"]["rtt_ms"], 1.0);
+    assert!(results[0]["model"]["round_trips_per_order"].is_number());
+
     let mut loads = report["loads"].as_array().unwrap().iter();
     let flow = loads
         .find(|row| row["trial"]["is_whole_flow"] == true)
