@@ -73,7 +73,7 @@ impl Planner {
                 if self.plan.profile == Profile::Quick && self.repeats_async(booking, batch_max) {
                     continue;
                 }
-                for guard in self.guards_of(strategy, block) {
+                for guard in self.guards_of(strategy, batch_max, block) {
                     trials.push(Trial {
                         subject: Subject::Strategy(Configuration {
                             guard,
@@ -93,21 +93,27 @@ impl Planner {
         trials
     }
 
-    /// Returns the guards with which `strategy` runs in `block`.
-    fn guards_of(&self, strategy: StrategyKind, block: u16) -> Vec<Guard> {
+    /// Returns the guards with which `strategy` runs at `batch_max` in `block`.
+    fn guards_of(&self, strategy: StrategyKind, batch_max: u16, block: u16) -> Vec<Guard> {
         let mut guards = self.plan.guards.clone();
+        let is_minimal = self.plan.profile == Profile::Quick && !self.plan.named.guards;
 
         // The control must always run without a guard, or it would not oversell. With fencing, its
         // writers invalidate each other until the sale times out, so that runs at most once.
         let is_plain_control = strategy == StrategyKind::NoLock
-            && (block > 0 || self.plan.vary.is_some() || !guards.contains(&Guard::None));
+            && (block > 0
+                || is_minimal
+                || self.plan.vary.is_some()
+                || !guards.contains(&Guard::None));
         if is_plain_control || !strategy.spec().supports(Feature::LockSettings) {
             return vec![Guard::None];
         }
 
         // One sell-out trial is enough for a lock that also runs with a guard.
         let is_brief = self.plan.profile == Profile::Quick || self.plan.has_slices();
-        if is_brief && block > 0 && guards.iter().any(|guard| *guard != Guard::None) {
+        let has_smaller_batch = self.plan.batch_max.iter().any(|other| *other < batch_max);
+        let is_repeat = block > 0 || (is_minimal && has_smaller_batch);
+        if is_brief && is_repeat && guards.iter().any(|guard| *guard != Guard::None) {
             guards.retain(|guard| *guard != Guard::None);
         }
         guards

@@ -77,6 +77,21 @@ fn a_default_run_measures_ten_rows_at_one_delay_and_nothing_for_the_map() {
 }
 
 #[test]
+fn the_quick_profile_loads_a_lock_without_its_guard_once_unless_the_guards_are_named() {
+    let names = |arguments: &str| {
+        let trials = planner(&format!("--strategies etcd {arguments}")).sell_outs(0);
+        let names = trials.iter().filter(|it| !it.is_twin).map(Trial::name);
+        Vec::from_iter(BTreeSet::from_iter(names))
+    };
+    assert_eq!(
+        names(""),
+        ["etcd", "etcd + fence", "etcd + fence, batch 64", "no-lock"]
+    );
+    assert_eq!(names("--guards none,fence").len(), 6);
+    assert!(names("--batch-max 64").contains(&"etcd, batch 64".to_string()));
+}
+
+#[test]
 fn a_plan_says_whether_its_run_has_the_rates_for_a_map() {
     for (arguments, has_map, has_refusal_slices) in [
         ("", false, false),
