@@ -50,9 +50,11 @@ spring-redis-readfrom redis        maven  spring-redis  read-from
 shedlock              redis        maven  shedlock
 lock4j                redis        maven  lock4j
 redis-py              redis        pip    redis-py
-pottery               redlock      pip    pottery
+pottery               redis        pip    pottery
+pottery-5             redlock      pip    pottery
 kazoo                 zookeeper    pip    kazoo
-node-redlock          redlock      npm    node-redlock
+node-redlock          redis        npm    node-redlock
+node-redlock-5        redlock      npm    node-redlock
 ROWS
 }
 
