@@ -100,11 +100,13 @@ impl<'a> History<'a> {
         counter_samples(self.events, &[by], name).pop()
     }
 
-    /// Returns whether a process exited unexpectedly or the run was suspended, either of which
-    /// invalidates the measurements.
+    /// Returns whether a process exited unexpectedly, the run was suspended, or no event could be read.
+    /// Each of these invalidates the measurements.
     pub fn is_void(&self) -> bool {
         let is_death = |Event(_, _, kind): &Event| matches!(kind, EventKind::Died);
-        self.events.iter().any(is_death) || self.suspension(Suspension::Void).is_some()
+        self.events.is_empty()
+            || self.events.iter().any(is_death)
+            || self.suspension(Suspension::Void).is_some()
     }
 
     /// Returns the longest suspension of the run that had the `wanted` effect on the trial.
@@ -384,7 +386,7 @@ impl<'a> History<'a> {
             .calls()
             .filter(|(_, _, call)| sent.insert((&call.user, call.key)));
         first
-            .map(|(_, _, call)| (call.sent - call.due) as f64 / 1e6)
+            .map(|(_, _, call)| call.sent.saturating_sub(call.due) as f64 / 1e6)
             .collect()
     }
 
@@ -412,7 +414,8 @@ impl<'a> History<'a> {
             return None;
         }
 
-        let growth = last.iter().sum::<u64>().checked_sub(initial.iter().sum())?;
+        let sum = |samples: Vec<u64>| samples.into_iter().map(u128::from).sum::<u128>();
+        let growth = sum(last).checked_sub(sum(initial))?;
         Some(growth as f64)
     }
 }

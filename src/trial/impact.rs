@@ -93,7 +93,8 @@ fn refused_by_fence(history: &History) -> usize {
         .iter()
         .filter(|Event(_, by, _)| by == "stage")
         .filter_map(|Event(_, _, kind)| kind.try_as_work_ref()?.get(FENCE_REJECTIONS))
-        .sum::<u64>() as usize
+        .map(|count| *count as f64)
+        .sum::<f64>() as usize
 }
 
 /// Counts the purchases whose last attempt had an indeterminate outcome.

@@ -3,6 +3,7 @@
 //!
 //! All verdicts and metrics are computed from these files alone.
 
+mod bounds;
 mod stored;
 
 use std::borrow::Cow;
@@ -335,8 +336,9 @@ pub fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Reads the trial of one journal, and returns it with an iterator that reads the events. A truncated
-/// journal yields the events before its first unreadable line.
+/// Reads the trial of one journal, and returns it with an iterator that reads the events. The events end
+/// before the first line that is unreadable or has a number out of [`bounds`]. If the trial has such a
+/// number, there are none.
 ///
 /// # Errors
 ///
@@ -348,10 +350,16 @@ pub(crate) fn open(path: &Path) -> io::Result<(Trial, impl Iterator<Item = Event
 }
 
 fn parse(mut lines: JsonLines) -> io::Result<(Trial, impl Iterator<Item = Event>)> {
-    let trial: Trial = lines.header()?;
+    let mut trial: Trial = lines.header()?;
+    let is_trial_intact = bounds::enforce(&mut trial);
 
     // A journal is one trial, which is void without its last event.
-    Ok((trial, lines.values().map_while(Result::ok)))
+    let lines = is_trial_intact
+        .then(|| lines.values())
+        .into_iter()
+        .flatten();
+    let events = lines.map_while(|line| line.ok().filter(bounds::contain));
+    Ok((trial, events))
 }
 
 #[cfg(test)]

@@ -19,12 +19,19 @@ pub struct StoredJournal {
 
 impl StoredJournal {
     /// Lists the journals in the directory `path`, or the single journal that `path` names, by the
-    /// name of their trial.
+    /// name of their trial. Those without a readable event come last, because the first describes them all.
     pub fn list(path: &Path) -> io::Result<BTreeMap<String, Vec<PathBuf>>> {
-        let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut journals = Vec::new();
         for file in journal::files(path).map_err(|error| file_error(path, error))? {
-            let (trial, _) = journal::open(&file)?;
-            by_name.entry(trial.name()).or_default().push(file);
+            let (trial, mut events) = journal::open(&file)?;
+            let is_unreadable = events.next().is_none();
+            journals.push((is_unreadable, file.clone(), trial.name()));
+        }
+        journals.sort();
+
+        let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (_, file, name) in journals {
+            by_name.entry(name).or_default().push(file);
         }
         Ok(by_name)
     }

@@ -28,7 +28,7 @@ pub(in crate::run) struct StoredRow {
     void: usize,
     #[serde(default)]
     slices: usize,
-    processes: Option<usize>,
+    processes: Option<u16>,
     #[serde(default)]
     samples: BTreeMap<String, Samples>,
     landed: Option<(i64, bool)>,
@@ -92,8 +92,8 @@ impl StoredRow {
             damaged_journals: Vec::new(),
             processes: self
                 .processes
-                .or(self.trial.conditions.processes.map(usize::from))
-                .unwrap_or(PROCESSES),
+                .or(self.trial.conditions.processes)
+                .map_or(PROCESSES, usize::from),
             is_remote,
             sales_curve: Vec::new(),
             name: self.name,
