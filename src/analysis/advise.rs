@@ -7,12 +7,10 @@
 //! | `answer` | Names one design, and the delay that it assumes |
 //! | `map` | Applies that order to sales of many sizes |
 //! | `follow_up` | Chooses the later trials of a running comparison, by the same order |
-//! | `json_fields` | Fills the fields of the JSON outputs that no summary shows |
 
 mod answer;
 mod candidate;
 pub mod follow_up;
-pub(crate) mod json_fields;
 mod map;
 mod ranking;
 #[cfg(test)]
@@ -34,7 +32,7 @@ pub(crate) use self::answer::{
     advised_sale, assumed_delay, compare_command, with_batched_statements,
 };
 pub(crate) use self::candidate::{Assessment, Basis, Candidate, Fit, Speed, flag_caveat};
-pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, mixed_map, most_named};
+pub(crate) use self::map::{Check, Effort, MapCell, map, map_of, most_named, service_reach};
 pub(crate) use self::ranking::{Field, Ranking, best_first, unmeasured};
 use crate::requirements::{Loss, Requirements};
 use crate::run::{Row, Run, load_built_in, load_run_or_report};
@@ -82,7 +80,7 @@ enum Variation {
 /// Ranks the safe configurations that hold the sale and meet the other `requirements`, by fewest
 /// extra servers and then from the simplest.
 pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
-    let ranking = Ranking::new(run, requirements).with_named_first();
+    let ranking = Ranking::new(run, requirements).with_closest_first();
     let choice = |row: &Row, reasons: Vec<Text>| Choice {
         name: row.name.clone(),
         reasons: reasons.iter().map(Text::to_string).collect(),
@@ -113,6 +111,8 @@ pub fn advise(run: &Run, requirements: &Requirements) -> Advice {
 
 /// Reads what `flashlock advise` works on. Without `run`, it takes the closest published one. Without a
 /// file of `requirements`, it prompts for them at a terminal, and otherwise takes those of the run.
+///
+/// Fails if the run is a quick one, which lacks the rates that a prediction needs.
 pub fn read_inputs(
     run: Option<&Path>,
     faults: Option<&Path>,
@@ -121,6 +121,10 @@ pub fn read_inputs(
 ) -> io::Result<(Run, Requirements)> {
     // Both runs are read first, so that a wrong path does not waste the answers to the prompt.
     let run = run.map(load_run_or_report).transpose()?;
+    if let Some(run) = run.as_ref().filter(|run| !run.plan.has_map()) {
+        let message = text!("advice-needs-map", command = answer::standard_command(run));
+        return Err(io::Error::other(message.render(language)));
+    }
     let faults = faults.map(load_faults).transpose()?;
     let requirements = Requirements::read(requirements, language)?
         .or_else(|| run.as_ref().map(Requirements::of))

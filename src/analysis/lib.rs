@@ -19,6 +19,7 @@ use flashlock_document::text::Catalogue;
 /// The translations of this crate.
 pub static MESSAGES: Catalogue = catalogue!(
     [
+        "advice.ftl",
         "designs.ftl",
         "ids.ftl",
         "incident.ftl",

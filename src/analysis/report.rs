@@ -26,7 +26,7 @@ use std::path::Path;
 
 use flashlock_document::export::terminal;
 use flashlock_document::progress::announce;
-use flashlock_document::text::{Language, text};
+use flashlock_document::text::{Language, Text, text};
 use flashlock_document::{Outcome, Presentation};
 use flashlock_platform::files::{write, write_json};
 use flashlock_trial::run_directory::{delete_journals, has_journals};
@@ -88,13 +88,17 @@ pub fn compare(
     limits: &[Limit],
     language: Language,
 ) -> io::Result<Outcome> {
+    let refusal = |reason: Text| io::Error::other(reason.render(language));
     let baseline_dir = baseline;
+    for dir in std::iter::once(dir).chain(baseline_dir) {
+        comparable::ensure_journals(dir).map_err(refusal)?;
+    }
     let mut run = load(dir)?;
     let mut baseline = baseline_dir.map(load).transpose()?;
     let outcome = run.outcome;
 
     if let Some((baseline, baseline_dir)) = baseline.as_mut().zip(baseline_dir) {
-        comparable::ensure_comparable(&run, baseline).map_err(io::Error::other)?;
+        comparable::ensure_comparable(&run, baseline).map_err(refusal)?;
         // Slices give higher rates than sell-out trials, so both sides must use the same kind.
         if run.has_slices() != baseline.has_slices() {
             run = load_without_slices(dir)?;

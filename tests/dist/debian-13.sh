@@ -68,10 +68,9 @@ install_for
 compare default "${COMPARE_ARGS-}"
 [ -n "${COMPARE_ARGS-}" ] || expect_report "$home/run/default" \
   '.environment | .postgres and .redis and .redlock and .zookeeper and .etcd' \
-  '[.results[].strategy] | unique | length >= 14' \
-  '.recommendation and .unbatched_recommendation' \
-  '.recommendations | length == 2 and all(.batched and .unbatched and .lock and .ordinary)' \
-  '[.ordinary, .faults, .spike, .redis_in_front, .map] | all(length > 0)'
+  '[.results[].strategy] | unique | length >= 8' \
+  '.conclusion | .name and .update_and_lock' \
+  '[.ordinary, .faults, .latency, .crashes] | all(length > 0)'
 
 # MySQL runs first, to show that it does not need MariaDB's client.
 on_sql=("${short_run[@]}" --strategies 'db-conditional-update,redis-set-nx' --ordinary 'update-first,version')

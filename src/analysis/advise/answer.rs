@@ -2,10 +2,11 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
-use flashlock_trial::definition::CROSS_ZONE_RTT_MS;
+use flashlock_trial::definition::{CROSS_ZONE_RTT_MS, RunConditions};
 
 use super::candidate::{Candidate, Fit};
 use super::ranking::Ranking;
+use crate::plan::Servers;
 use crate::requirements::Requirements;
 use crate::run::Run;
 
@@ -106,16 +107,34 @@ pub(crate) fn assumed_delay(run: &Run, requirements: &Requirements) -> Option<Te
 /// Returns the command that measures the rates of the reader's deployment.
 pub(crate) fn compare_command(run: &Run, requirements: &Requirements) -> String {
     let database = requirements.database.or(run.database()).unwrap_or_default();
-    let mut command = format!("flashlock compare --database {database}");
-    // SQLite has no network and no replicas.
-    if database == DatabaseKind::Sqlite {
-        return command;
-    }
-    for (parameter, value) in requirements.conditions().fixed() {
-        command += &format!(" --{} {value}", parameter.to_string().replace('_', "-"));
-    }
-    if requirements.replicated.unwrap_or(run.is_replicated()) {
-        command += " --replicated";
+    let conditions = RunConditions {
+        replicated: requirements.replicated.unwrap_or(run.is_replicated()),
+        ..requirements.conditions()
+    };
+    command_for(database, conditions)
+}
+
+/// Returns the command that measures what the advice needs, in the deployment of a quick `run`.
+pub(super) fn standard_command(run: &Run) -> String {
+    let database = run.database().unwrap_or(run.plan.database);
+    let mut command = command_for(database, run.plan.conditions);
+    if run.plan.servers == Servers::Config {
+        command += " --servers config";
     }
     command
+}
+
+fn command_for(database: DatabaseKind, conditions: RunConditions) -> String {
+    let mut command = format!("flashlock compare --database {database}");
+    // SQLite has no network and no replicas.
+    let is_server = database != DatabaseKind::Sqlite;
+    for (parameter, value) in conditions.fixed().filter(|_| is_server) {
+        command += &format!(" --{} {value}", parameter.to_string().replace('_', "-"));
+    }
+    // A replicated run measures the refusals in every profile.
+    if conditions.replicated && is_server {
+        command + " --replicated"
+    } else {
+        command + " --profile standard"
+    }
 }

@@ -86,7 +86,7 @@ pub(crate) fn map(run: &Run) -> Vec<MapCell<'_>> {
 }
 
 /// Returns the cells for one kind of code row by row, under the summary's condition. There are none if
-/// the run has no such safe design with a throughput.
+/// the run has no such safe design with a throughput, is a quick one, or only compares libraries.
 pub(crate) fn map_of(run: &Run, transactions: Transactions) -> Vec<MapCell<'_>> {
     let designs = match transactions {
         Transactions::Ordinary => safe(run, Field::Ordinary, Loss::Nothing),
@@ -112,21 +112,27 @@ pub(crate) fn most_named<'a, 'b>(cells: &'b [MapCell<'a>]) -> Vec<&'b MapCell<'a
         .unwrap_or_default()
 }
 
-/// Returns the field `map` of `report.json`, in which the service's batching and its queue follow the
-/// designs with one order per transaction.
-pub(crate) fn mixed_map(run: &Run) -> Vec<MapCell<'_>> {
-    let mut unbatched = safe(run, Field::Ordinary, Loss::Nothing);
-    unbatched.retain(|row| !row.is_batched());
-    if unbatched.is_empty() {
-        return map_of(run, Transactions::Flashlock);
-    }
-    cells(run, &with_batched_strategies(run, unbatched))
+/// Returns the largest sales that the service holds without its queue, which is less durable, from the
+/// fewest units.
+pub(crate) fn service_reach(run: &Run) -> Vec<Demand> {
+    let held: Vec<_> = map_of(run, Transactions::Flashlock)
+        .iter()
+        .filter(|cell| {
+            cell.assessment.fit == Fit::Holds && Effort::of(cell.design) != Effort::Queue
+        })
+        .map(|cell| cell.demand)
+        .collect();
+    let is_largest = |sale: &Demand| {
+        held.iter()
+            .all(|other| other == sale || !sale.is_within(*other))
+    };
+    held.iter().copied().filter(is_largest).collect()
 }
 
 fn cells<'a>(run: &'a Run, designs: &[&'a Row]) -> Vec<MapCell<'a>> {
     SALES
         .iter()
-        .filter(|_| run.is_ranked())
+        .filter(|_| run.is_ranked() && run.plan.has_map() && !run.has_only_locks())
         .filter_map(|sale| cell(run, designs, sale))
         .collect()
 }

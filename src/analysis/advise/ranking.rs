@@ -12,7 +12,7 @@ use crate::requirements::Requirements;
 use crate::run::{Condition, Row, Run};
 
 /// Among configurations that miss the target, a simpler one may be slower by this factor.
-pub(super) const SIMILAR_WAIT: f64 = 1.25;
+const SIMILAR_WAIT: f64 = 1.25;
 
 pub(crate) struct Ranking<'a> {
     /// The configurations that no requirement rules out, best first.
@@ -29,8 +29,6 @@ pub(crate) enum Field {
     Ordinary,
     Unbatched,
     Batched,
-    /// The locks on a server of their own, unbatched unless the run has no such results.
-    Locks,
 }
 
 impl Field {
@@ -43,7 +41,7 @@ impl Field {
         }
     }
 
-    pub(crate) fn contains(self, run: &Run, row: &Row) -> bool {
+    pub(crate) fn contains(self, _run: &Run, row: &Row) -> bool {
         let transactions = row.trial.transactions();
         match self {
             Self::Ordinary => transactions == Transactions::Ordinary,
@@ -51,12 +49,6 @@ impl Field {
             Self::All => true,
             Self::Unbatched => !row.is_batched(),
             Self::Batched => row.is_batched(),
-            Self::Locks => {
-                let has_unbatched = run.choices().any(|row| !row.is_batched());
-                row.strategy().has_lock()
-                    && !row.servers().is_empty()
-                    && row.is_batched() != has_unbatched
-            }
         }
     }
 }
@@ -106,6 +98,18 @@ impl<'a> Ranking<'a> {
     /// Returns the candidate that comes closest to holding, of those that meet the other requirements.
     pub(crate) fn closest(&self) -> Option<Candidate<'a>> {
         best_first(self.eligible().collect()).first().copied()
+    }
+
+    /// Puts the closest candidate that sells its units in time first, even if it fails its losers.
+    pub(crate) fn with_closest_first(mut self) -> Self {
+        let selling = self.eligible().filter(Candidate::sells_in_time);
+        let closest = best_first(selling.collect()).first().copied();
+        if let Some(closest) = closest.filter(|it| it.run.is_ranked()) {
+            self.ranked.retain(|it| it.row.name != closest.row.name);
+            self.ruled_out.retain(|it| it.row.name != closest.row.name);
+            self.ranked.insert(0, closest);
+        }
+        self
     }
 
     /// Returns the candidates that nothing rules out, except perhaps their speed.

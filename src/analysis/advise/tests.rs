@@ -393,14 +393,11 @@ fn batching_ranks_after_a_read_and_before_buckets_flags_and_lua() {
 }
 
 #[test]
-fn only_the_summarys_map_names_the_ordinary_batch() {
+fn the_map_names_the_ordinary_batch() {
     let run = run_with_batch();
-    let design = |cells: Vec<MapCell>| {
-        let cell = cells.iter().find(|it| it.demand.units == 1000.0).unwrap();
-        cell.design.name.clone()
-    };
-    assert_eq!(design(map(&run)), "batch");
-    assert_eq!(design(mixed_map(&run)), "buckets");
+    let cells = map(&run);
+    let cell = cells.iter().find(|it| it.demand.units == 1000.0).unwrap();
+    assert_eq!(cell.design.name, "batch");
 }
 
 #[test]
@@ -422,4 +419,33 @@ fn a_batch_pays_for_the_extra_statements_of_each_order() {
         assert!(expected.contains(&rate), "{rate}");
         assert_eq!(batch.assess().fit, Fit::Fails);
     }
+}
+
+#[test]
+fn a_batch_pays_for_the_work_of_each_order_under_the_lock() {
+    let run = run_with_batch();
+    for (hold_ms, expected) in [(50.0, 19.0..20.0), (2.0, 450.0..500.0)] {
+        let sale = Requirements {
+            hold_ms: Some(hold_ms),
+            ..requirements(5000.0, 5000.0)
+        };
+        let ranking = Ranking::new(&run, &sale);
+        let mut candidates = ranking.eligible();
+        let batch = candidates.find(|it| it.row.name == "batch").unwrap();
+        let rate = batch.speed().unwrap().rates.orders.per_s;
+        assert!(expected.contains(&rate), "{rate}");
+        assert_eq!(batch.assess().fit, Fit::Fails);
+    }
+}
+
+#[test]
+fn a_quick_run_has_no_map() {
+    let mut run = run_with_batch();
+    assert!(!map(&run).is_empty());
+    run.plan.omits_map = true;
+    assert!(map(&run).is_empty());
+    assert_eq!(
+        answer::standard_command(&run),
+        "flashlock compare --database postgres --rtt-ms 1 --profile standard"
+    );
 }

@@ -10,13 +10,13 @@ use serde_json::{Value as Json, json};
 
 use super::export;
 use super::section::{
-    busy_machine, code_reference, demand_label, description, fit_cell, machine_limits, no_choice,
-    servers_cell, setup, shortlist,
+    busy_machine, code_reference, demand_label, description, fit_cell, inconclusive,
+    machine_limits, no_choice, servers_cell, setup, shortlist,
 };
 use crate::advise::{
     Basis, Candidate, Fit, Ranking, Speed, advise, advised_sale, assumed_delay, assumption,
-    best_first, compare_command, if_sustained, json_fields, missing_replication, unmeasured,
-    variations, with_batched_statements,
+    best_first, compare_command, if_sustained, missing_replication, unmeasured, variations,
+    with_batched_statements,
 };
 use crate::by_id;
 use crate::requirements::Requirements;
@@ -40,9 +40,8 @@ pub fn print(run: &Run, given: &Requirements, presentation: &Presentation) {
 pub fn json(run: &Run, given: &Requirements) -> Json {
     let requirements = &given.clone().with_default_delay(run);
     let mut json = json!(advise(run, requirements));
-    let ranking = Ranking::new(run, requirements).with_named_first();
+    let ranking = Ranking::new(run, requirements).with_closest_first();
     json["assumption"] = json!(assumption(run, requirements).map(|it| it.to_string()));
-    json_fields::add_to_advice(&mut json, run, requirements);
     json["measured_on"] = provenance(run, &ranking).to_string().into();
     let answer = |sale: &Requirements| Ranking::new(run, sale).answer().map(answer_json);
     json["answer"] = json!(answer(requirements));
@@ -59,7 +58,7 @@ pub fn json(run: &Run, given: &Requirements) -> Json {
         for (index, candidate) in candidates.iter().enumerate() {
             let assessment = candidate.assess();
             json[group][index]["holds"] = json!(assessment.holds());
-            json[group][index]["assessment"] = export::json::assessment(assessment);
+            json[group][index]["assessment"] = export::conclusion::assessment(assessment);
             json[group][index]["refusals_per_s"] =
                 json!(candidate.speed().and_then(Speed::refusals_per_s));
             json[group][index]["rate"] = json!(candidate.speed().map(|speed| {
@@ -81,7 +80,7 @@ fn answer_json(answer: Candidate) -> Json {
     json!({
         "name": answer.row.name,
         "holds": assessment.holds(),
-        "assessment": export::json::assessment(assessment),
+        "assessment": export::conclusion::assessment(assessment),
         "assumed": answer.assumed().map(|it| it.to_string()),
     })
 }
@@ -172,6 +171,7 @@ fn summary(run: &Run, given: &Requirements) -> Summary {
     warnings.extend(machine_limits(run));
     if run.outcome != Outcome::Held {
         warnings.push(run.outcome.summary());
+        warnings.extend(inconclusive::causes(run));
     }
 
     let mut notes = objections(run, &ranking);

@@ -120,6 +120,8 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
         note.push(text!("steady-other-rate"));
     }
 
+    note.extend(skipped_latencies(run, baseline));
+
     let headings = [
         text!("baseline-metric"),
         text!("baseline-ratio"),
@@ -130,6 +132,21 @@ pub(super) fn section(run: &Run, baseline: &Run) -> Section {
         Text::Sentences(note),
         Table::new(headings, rows),
     )
+}
+
+/// Names the rows whose latency only one of the runs has, because they were too slow for its steady load in the other.
+fn skipped_latencies(run: &Run, baseline: &Run) -> Option<Text> {
+    let skipped_only_in = |run: &Run, other: &Run| {
+        let rows = run.skipped_steady_loads();
+        let rows = rows.filter(|row| other.with_workload(row, Workload::Steady).is_some());
+        Vec::from_iter(rows.map(Row::configuration_label))
+    };
+    let rows = [
+        skipped_only_in(run, baseline),
+        skipped_only_in(baseline, run),
+    ]
+    .concat();
+    (!rows.is_empty()).then(|| text!("against-skipped-latency", rows = Text::List(rows)))
 }
 
 /// Returns the row of `baseline` with the same name as `row`. The control and the order expiry

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use flashlock_document::Outcome;
 use flashlock_document::text::{Text, text};
-use flashlock_trial::check::{MUTUAL_EXCLUSION, Verdict, checks_of};
+use flashlock_trial::check::{Verdict, checks_of};
 use flashlock_trial::explain::explain;
 use flashlock_trial::stored::StoredJournal;
 
@@ -70,10 +70,7 @@ fn print_problems(journal: &StoredJournal) {
         let finding = check.judge(&history);
         if finding.verdict == Verdict::Violated {
             println!("{}", explain(&history, check, &finding, &journal.path));
-        } else if finding.verdict == Verdict::Unknown
-            && check.id == MUTUAL_EXCLUSION.id
-            && history.is_whole()
-        {
+        } else if finding.verdict == Verdict::Unknown && history.is_whole() {
             println!("{}: {}", journal.path.display(), finding.says);
         }
     }

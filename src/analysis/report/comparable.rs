@@ -1,10 +1,14 @@
 //! Decides whether a run can be compared with a baseline.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use flashlock_document::Outcome;
+use flashlock_document::text::{Text, text};
+use flashlock_trial::run_directory::has_journals;
 
 use super::baseline::counterpart;
+use super::section::inconclusive;
 use crate::plan::PlanFile;
 use crate::run::Run;
 
@@ -36,15 +40,41 @@ const MAY_DIFFER: &[&str] = &[
 /// The properties of the machine that must be equal in both runs.
 const MATCHING_HARDWARE: &[&str] = &["cpu", "cores"];
 
-/// Fails unless both runs are conclusive and used the same load, hardware and durability.
-pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String> {
-    for (name, run) in [("this run", run), ("the baseline", baseline)] {
-        if run.is_partial() || matches!(run.outcome, Outcome::NotValid | Outcome::Unknown) {
-            return Err(format!(
-                "the runs are not comparable: {name} is partial, invalid or inconclusive"
-            ));
-        }
+/// Fails if `path` has a run's reports but not its journals, which alone have the metrics of each block.
+pub(super) fn ensure_journals(path: &Path) -> Result<(), Text> {
+    let name = path.display().to_string();
+    if path.is_file() {
+        Err(text!("against-file", path = name))
+    } else if path.is_dir() && !has_journals(path) {
+        Err(if path.join("report.json").is_file() {
+            text!("against-only-reports", path = name)
+        } else {
+            text!("against-no-journals", path = name)
+        })
+    } else {
+        Ok(())
     }
+}
+
+/// Fails with the cause and its remedy if `run` cannot be compared with any other.
+fn ensure_conclusive(run: &Run, name: Text) -> Result<(), Text> {
+    if run.is_partial() {
+        return Err(text!("against-partial", run = name));
+    }
+    match run.outcome {
+        Outcome::NotValid => Err(text!("against-invalid", run = name)),
+        Outcome::Unknown => {
+            let causes = Text::Sentences(inconclusive::causes(run));
+            Err(text!("against-inconclusive", run = name, causes = causes))
+        }
+        Outcome::Held | Outcome::Violated | Outcome::BeyondLimit => Ok(()),
+    }
+}
+
+/// Fails unless both runs are conclusive and used the same load, hardware and durability.
+pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), Text> {
+    ensure_conclusive(run, text!("against-this-run"))?;
+    ensure_conclusive(baseline, text!("against-baseline"))?;
 
     let mut differences = differing_options(&run.plan_file, &baseline.plan_file);
     differences.extend(
@@ -70,11 +100,8 @@ pub(super) fn ensure_comparable(run: &Run, baseline: &Run) -> Result<(), String>
     if differences.is_empty() {
         return Ok(());
     }
-    let names: Vec<_> = differences.into_iter().map(with_flag).collect();
-    Err(format!(
-        "the runs are not comparable: they differ in {}",
-        names.join(", ")
-    ))
+    let names = Text::list(differences.into_iter().map(with_flag));
+    Err(text!("against-differences", names = names))
 }
 
 fn differing_options<'a>(plan: &'a PlanFile, other: &'a PlanFile) -> Vec<&'a str> {

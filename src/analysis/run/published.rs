@@ -111,6 +111,13 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
     ];
     let rows = groups.into_iter().flatten().chain(a_a_run);
     let mut rows: Vec<_> = rows.map(|row| row.restore(is_remote, omitted)).collect();
+    // The A/A run of a library is in `loads` too.
+    if let [others @ .., last] = &rows[..]
+        && last.trial.is_twin
+        && others.iter().any(|it| it.name == last.name)
+    {
+        rows.pop();
+    }
 
     // A report can lack the rates of each block, and then only its intervals can show a
     // difference. They must not if the A/A check did not pass.

@@ -2,8 +2,10 @@
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Output};
 
+use flashlock_trial::journal;
+use flashlock_trial::run_directory::delete_journals;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -37,6 +39,17 @@ impl Workspace {
     /// Runs a subcommand, asserts its exit code, and returns its standard output.
     #[track_caller]
     fn flashlock(&self, arguments: &[&str], code: i32) -> String {
+        String::from_utf8_lossy(&self.run(arguments, code).stdout).into_owned()
+    }
+
+    /// Runs a subcommand that must fail as a usage error, and returns its standard error.
+    #[track_caller]
+    fn refusal(&self, arguments: &[&str]) -> String {
+        String::from_utf8_lossy(&self.run(arguments, 2).stderr).into_owned()
+    }
+
+    #[track_caller]
+    fn run(&self, arguments: &[&str], code: i32) -> Output {
         let output = Command::new(env!("CARGO_BIN_EXE_flashlock"))
             .current_dir(&self.0)
             .args(arguments)
@@ -47,7 +60,7 @@ impl Workspace {
             Some(code),
             "{arguments:?}: {output:?}"
         );
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        output
     }
 
     /// Runs `report`, asserts its exit code, and returns the `report.json` that it wrote.
@@ -56,6 +69,28 @@ impl Workspace {
         let report = crate::docs::read(self.0.path().join(run).join("report.json"));
         serde_json::from_str(&report).expect("the report is JSON")
     }
+}
+
+/// Asserts that `report` has the results that a release recorded in schema 2, after the step in
+/// `docs/upgrading.md`.
+#[track_caller]
+fn assert_upgraded(report: &Value, recorded: &Value, name: &str) {
+    let mut upgraded = recorded.as_object().expect("an object").clone();
+    assert_eq!(upgraded.insert("schema".into(), json!(3)), Some(json!(2)));
+
+    let ordinary_map = upgraded.remove("ordinary_map");
+    if let Some(map) = ordinary_map.filter(|map| *map != json!([])) {
+        upgraded["map"] = map;
+    }
+    if upgraded.get("conclusion") == Some(&Value::Null) {
+        upgraded["conclusion"] = json!({"name": null});
+    }
+    if recorded["plan"]["requirements"].is_object() {
+        let name = &recorded["recommendation"];
+        upgraded.insert("conclusion".into(), json!({ "name": name }));
+    }
+    upgraded.retain(|field, _| !field.contains("recommendation"));
+    assert_includes(report, &upgraded.into(), name);
 }
 
 /// Returns the report of a release that showed S2 as ok in fault scenarios without reading the gate.
@@ -118,11 +153,16 @@ fn without_pauses_of_async(mut report: Value) -> Value {
 
 #[test]
 fn the_other_runs_of_850ab16_give_the_recorded_results() {
-    for (run, code) in [("sale", 0), ("faults", 0), ("verify", 1)] {
-        let report = Workspace::with(RELEASE_850AB16, &[run]).report(run, code);
-        let recorded = RELEASE_850AB16.json(&format!("{run}-report.json"));
-        assert_includes(&report, &recorded, run);
+    let workspace = Workspace::with(RELEASE_850AB16, &["sale", "faults", "verify"]);
+    let recorded = |run| RELEASE_850AB16.json(&format!("{run}-report.json"));
+    for run in ["sale", "faults"] {
+        assert_upgraded(&workspace.report(run, 0), &recorded(run), run);
     }
+    assert_includes(
+        &workspace.report("verify", 1),
+        &recorded("verify"),
+        "verify",
+    );
 }
 
 #[test]
@@ -134,7 +174,7 @@ fn a_comparison_of_1bc9cdd_gives_the_recorded_results() {
 fn a_comparison_of_2451d25_gives_the_recorded_measurements_and_verdicts() {
     let workspace = Workspace::with(RELEASE_2451D25, &["run"]);
     let recorded = RELEASE_2451D25.json("report.json");
-    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_upgraded(&workspace.report("run", 0), &recorded, "report");
     assert_recorded_violations(RELEASE_2451D25, &workspace);
 }
 
@@ -147,7 +187,7 @@ fn the_comparisons_of_2ae70dc_give_the_recorded_maps_and_outages() {
     ] {
         let mut recorded: Value = RELEASE_2AE70DC.json(file);
         add_zookeepers_tick(&mut recorded);
-        assert_includes(&workspace.report(run, 0), &recorded, run);
+        assert_upgraded(&workspace.report(run, 0), &recorded, run);
     }
     assert_recorded_violations(RELEASE_2AE70DC, &workspace);
 
@@ -176,7 +216,7 @@ fn a_comparison_of_a672d4f_gives_the_recorded_batches_and_ordinary_map() {
             .to_string()
             .contains("ordinary batch")
     );
-    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_upgraded(&workspace.report("run", 0), &recorded, "report");
     assert_recorded_violations(RELEASE_A672D4F, &workspace);
 
     // The run is on PostgreSQL, where the Java reference shop does not start.
@@ -190,7 +230,7 @@ fn a_comparison_of_2a7f1a9_gives_the_recorded_conclusion() {
     let workspace = Workspace::with(RELEASE_2A7F1A9, &["run"]);
     let recorded: Value = RELEASE_2A7F1A9.json("report.json");
     assert!(recorded["conclusion"]["name"].is_string());
-    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_upgraded(&workspace.report("run", 0), &recorded, "report");
     assert_recorded_violations(RELEASE_2A7F1A9, &workspace);
 }
 
@@ -201,7 +241,7 @@ fn a_comparison_of_095bfcc_gives_the_recorded_library_latency_and_crash() {
     for rows in ["locks", "latency", "crashes"] {
         assert!(recorded[rows][0]["figures"].is_object(), "{rows}");
     }
-    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_upgraded(&workspace.report("run", 0), &recorded, "report");
     assert_recorded_violations(RELEASE_095BFCC, &workspace);
 }
 
@@ -323,27 +363,32 @@ fn a_fault_journal_of_a54a5ab_shows_its_gate_as_not_recorded() {
 /// Asserts what `report`, `advise` and `check` find in the release's comparison.
 fn assert_recorded_results(release: Fixture, report: &Value) {
     let workspace = Workspace::with(release, &["run"]);
-    assert_includes(&workspace.report("run", 0), report, "report");
+    assert_upgraded(&workspace.report("run", 0), report, "report");
 
     // These releases assumed no delay.
-    let requirements = workspace.0.path().join("requirements.toml");
-    let sale = release.read("requirements.toml") + "\nrtt_ms = 0";
-    std::fs::write(&requirements, sale).expect("the file is written");
-    let requirements = requirements.display().to_string();
+    let advise = |sale: String| -> Value {
+        let file = workspace.0.path().join("sale.toml");
+        std::fs::write(file, sale + "\nrtt_ms = 0").expect("the file is written");
+        let command = [
+            "advise",
+            "--run",
+            "run",
+            "--requirements",
+            "sale.toml",
+            "--json",
+        ];
+        serde_json::from_str(&workspace.flashlock(&command, 0)).expect("the advice is JSON")
+    };
     let mut recorded: Value = release.json("advice.json");
     recorded["requirements"]["rtt_ms"] = json!(0);
-
-    let advise = [
-        "advise",
-        "--run",
-        "run",
-        "--requirements",
-        &requirements,
-        "--json",
-    ];
-    let advice =
-        serde_json::from_str(&workspace.flashlock(&advise, 0)).expect("the advice is JSON");
-    assert_includes(&advice, &recorded, "advice");
+    assert_includes(
+        &advise(release.read("requirements.toml")),
+        &recorded,
+        "advice",
+    );
+    if let Some(recommendation) = report.get("recommendation") {
+        assert_eq!(&advise(String::new())["ranked"][0]["name"], recommendation);
+    }
     assert_recorded_violations(release, &workspace);
 }
 
@@ -415,5 +460,71 @@ fn stored_comparisons_are_baselines_for_limits() {
             let output = workspace.flashlock(&report, code);
             assert!(output.contains("redis-set-nx + fence"), "{output}");
         }
+    }
+}
+
+#[test]
+fn a_run_that_cannot_be_a_baseline_names_its_cause_and_its_remedy() {
+    let workspace = Workspace::with(RELEASE_095BFCC, &["run"]);
+    let path = |name| workspace.0.path().join(name);
+    for name in ["reports", "partial"] {
+        workspace.copy(RELEASE_095BFCC, "run", name);
+    }
+    workspace.report("reports", 0);
+    delete_journals(&path("reports")).unwrap();
+    std::fs::remove_file(path("partial/unpaid-00.jsonl")).unwrap();
+    std::fs::create_dir(path("empty")).unwrap();
+
+    for (name, cause, remedy) in [
+        (
+            "reports",
+            "reports has reports but no",
+            "without --reports-only",
+        ),
+        ("reports/report.json", "is a file", "the run's directory"),
+        ("empty", "empty has no journals", "--out"),
+        ("partial", "is partial", "Run it again"),
+    ] {
+        for [run, baseline] in [["run", name], [name, "run"]] {
+            let error = workspace.refusal(&["report", run, "--against", baseline]);
+            assert!(error.contains(cause) && error.contains(remedy), "{error}");
+        }
+    }
+}
+
+#[test]
+fn advice_on_a_quick_run_names_the_run_that_it_needs() {
+    let workspace = Workspace::with(RELEASE_2AE70DC, &["run"]);
+    let file = workspace.0.path().join("run/plan.json");
+    let mut plan: Value = RELEASE_2AE70DC.json("run/plan.json");
+    plan["omits_map"] = true.into();
+    std::fs::write(file, plan.to_string()).unwrap();
+
+    assert_eq!(workspace.report("run", 0)["map"], json!([]));
+    for run in ["run", "run/report.json"] {
+        let error = workspace.refusal(&["advise", "--run", run]);
+        let command = "flashlock compare --database postgres --rtt-ms 5 --profile standard";
+        assert!(error.contains(command), "{error}");
+    }
+}
+
+#[test]
+fn a_latency_that_one_run_skipped_is_named_as_not_compared() {
+    let workspace = Workspace::with(RELEASE_095BFCC, &["run"]);
+    workspace.copy(RELEASE_095BFCC, "run", "slow");
+    let slow = workspace.0.path().join("slow");
+    for file in journal::files(&slow).unwrap() {
+        if file.to_string_lossy().contains("/steady-") {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    let mut plan: Value = RELEASE_095BFCC.json("run/plan.json");
+    plan["steady_rate"] = 1000.into();
+    std::fs::write(slow.join("plan.json"), plan.to_string()).unwrap();
+
+    for [run, baseline] in [["slow", "run"], ["run", "slow"]] {
+        let output = workspace.flashlock(&["report", run, "--against", baseline], 0);
+        let words = Vec::from_iter(output.split_whitespace()).join(" ");
+        assert!(words.contains("ours is not compared"), "{output}");
     }
 }

@@ -3,6 +3,7 @@
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_lab::server::DatabaseKind;
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::{Contention, Front};
 use flashlock_trial::metrics::ROUND_TRIP;
 use flashlock_trial::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
@@ -312,7 +313,8 @@ impl Candidate<'_> {
             as f64
     }
 
-    /// The result is only a lower bound if orders can share or overlap the work.
+    /// Each order pays for the work, also in a batch. The result is only a lower bound if orders can
+    /// overlap it.
     fn add_hold(&self, orders: &mut Rate) {
         let hold_ms = self.unmeasured_hold_ms();
         if hold_ms <= 0.0 {
@@ -327,6 +329,11 @@ impl Candidate<'_> {
         *orders = orders.map_ms(|ms| ms + hold_ms / rows);
         if !self.measured().is_serial() {
             *orders = Rate::at_least(orders.per_s);
+        }
+        // However large the batches are, the orders of a product take turns on its row.
+        if self.row.is_batched() && self.row.strategy() != StrategyKind::DbBuckets {
+            let products = f64::from(self.measured().trial.load.skus.max(1));
+            orders.ceiling = orders.ceiling.min(products * 1e3 / hold_ms);
         }
     }
 }

@@ -159,7 +159,7 @@ fn a_distant_database_calls_for_batches_and_for_its_own_comparison() {
     );
     assert_eq!(
         compare_command(&run, &sale),
-        "flashlock compare --database mysql --rtt-ms 30"
+        "flashlock compare --database mysql --rtt-ms 30 --profile standard"
     );
 }
 

@@ -7,7 +7,7 @@ use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
 use serde::{Serialize, Serializer};
 
-use super::json::array_of;
+use super::json::Array;
 use crate::run::Run;
 
 #[derive(Serialize)]
@@ -45,10 +45,11 @@ impl Serialize for Inert<'_> {
 pub(in crate::report) fn render(run: &Run) -> io::Result<Vec<u8>> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     for row in run.rows() {
+        let group = Array::of(run, row).into();
         let guard = row.trial.stored_guard();
         for (metric, value) in &row.figures {
             writer.serialize(Record {
-                group: array_of(row),
+                group,
                 name: Inert(&row.name),
                 strategy: row.trial.strategy(),
                 guard: Inert(&guard),

@@ -1,77 +1,114 @@
 //! Builds `report.json` (see `docs/report.schema.json`) and `faults.json`. Neither is translated.
 
-use flashlock_document::Outcome;
+use flashlock_document::{Outcome, Value};
 use flashlock_trial::check::{CHECKS, Verdict};
-use flashlock_trial::definition::{Listing, Purpose, Transactions, Workload};
+use flashlock_trial::definition::{Front, Listing, Purpose, Transactions, Workload};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::{outage, steady};
+use flashlock_trial::ordinary::FLAG_LIFETIME;
+use flashlock_trial::queueing::Waits;
 use serde_json::{Value as Json, json};
+use strum::IntoEnumIterator;
 
-use crate::advise::{Assessment, Effort, MapCell, json_fields, map, map_of, mixed_map, most_named};
+use super::conclusion::{conclusion, map_cell};
+use crate::advise::{Check, map, map_of};
 use crate::run::{Condition, Group, NO_OVERSELLING, Row, Run};
 
-const SCHEMA_VERSION: u8 = 2;
+const SCHEMA_VERSION: u8 = 3;
+
+/// An array of rows in `report.json`. Every row of a run is in one, apart from `validity.a_a_run`.
+#[derive(Clone, Copy, PartialEq, strum::EnumIter, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub(super) enum Array {
+    Results,
+    Curves,
+    Ordinary,
+    Locks,
+    Latency,
+    Crashes,
+    Spike,
+    MapChecks,
+    /// This has every row that belongs to no other array.
+    Loads,
+    Faults,
+}
 
 /// Returns the content of `report.json`.
 pub(in crate::report) fn report(run: &Run) -> Json {
-    let results: Json = run
-        .results()
-        .iter()
-        .filter(|row| !row.trial.is_twin)
-        .map(|row| result(run, row))
-        .collect();
-    let curves: Json = run.curves().iter().map(|row| result(run, row)).collect();
-    let rows_in = |array| run.rows().iter().filter(move |row| array_of(row) == array);
-    let ordinary: Json = rows_in("ordinary").map(|row| result(run, row)).collect();
-    let locks: Json = run.libraries().iter().map(|row| lock(run, row)).collect();
-    let latency: Json = rows_in("latency")
-        .map(|row| steady_load(run, row))
-        .collect();
-
+    let cells = map(run);
     let mut report = json!({
         "schema": SCHEMA_VERSION,
         "outcome": run.outcome,
-        "conclusion": most_named(&map(run)).last().copied().map(map_cell),
+        "conclusion": conclusion(run, &cells),
+        "map": cells.iter().map(map_cell).collect::<Json>(),
         "validity": validity(run),
         "plan": run.plan_file,
         "environment": run.environment,
-        "results": results,
-        "ordinary": ordinary,
-        "spike": run.spikes(),
-        "map": mixed_map(run).iter().map(map_cell).collect::<Json>(),
-        "ordinary_map": map_of(run, Transactions::Ordinary).iter().map(map_cell).collect::<Json>(),
-        "map_checks": run.map_checks(),
-        "locks": locks,
-        "latency": latency,
-        "crashes": Vec::from_iter(rows_in("crashes")),
-        "loads": Vec::from_iter(rows_in("loads")),
-        "curves": curves,
-        "faults": run.faults(),
     });
-    json_fields::add_to_report(&mut report, run);
+
+    let maps = [Transactions::Ordinary, Transactions::Flashlock].map(|it| map_of(run, it));
+    let checks = Vec::from_iter(maps.iter().flatten().flat_map(|cell| &cell.checks));
+    for array in Array::iter() {
+        let rows = array.rows(run).into_iter().map(|row| match array {
+            Array::Results | Array::Curves | Array::Ordinary => result(run, row),
+            Array::Locks => lock(run, row),
+            Array::Latency => extended(run, row, json!({"is_sustained": run.sustains(row)})),
+            Array::Spike | Array::MapChecks => {
+                let check = checks.iter().find(|it| it.sale.name == row.name);
+                extended(
+                    run,
+                    row,
+                    json!({"prediction": check.copied().map(prediction)}),
+                )
+            }
+            Array::Crashes | Array::Loads | Array::Faults => with_ratios(run, row),
+        });
+        report[<&str>::from(array)] = rows.collect();
+    }
     report
 }
 
-/// Returns the array of `report.json` that has `row`.
-pub(super) fn array_of(row: &Row) -> &'static str {
-    match row.group {
-        Group::Results => "results",
-        Group::Loads => array_of_load(row),
-        Group::Curves => "curves",
-        Group::Faults => "faults",
+impl Array {
+    pub(super) fn of(run: &Run, row: &Row) -> Self {
+        match row.group {
+            Group::Results if row.trial.is_twin && !is_a_a_run(run, row) => Self::Loads,
+            Group::Results => Self::Results,
+            Group::Loads => Self::of_load(run, row),
+            Group::Curves => Self::Curves,
+            Group::Faults => Self::Faults,
+        }
+    }
+
+    fn of_load(run: &Run, row: &Row) -> Self {
+        let is_ordinary = row.trial.subject.listing() == Listing::Ordinary;
+        match &row.trial.workload {
+            Workload::Sale(Purpose::MapCheck) => Self::MapChecks,
+            Workload::Sale(Purpose::Spike) => Self::Spike,
+            Workload::Steady => Self::Latency,
+            Workload::Crash => Self::Crashes,
+            workload if is_ordinary && !workload.is_load_test() => Self::Ordinary,
+            _ if run.libraries().iter().any(|it| it.name == row.name) => Self::Locks,
+            _ => Self::Loads,
+        }
+    }
+
+    fn rows(self, run: &Run) -> Vec<&Row> {
+        let mut rows = match self {
+            // These have an order of their own.
+            Self::Locks => run.libraries(),
+            Self::Spike => run.spikes(),
+            _ => Vec::from_iter(run.rows()),
+        };
+        rows.retain(|row| Self::of(run, row) == self);
+        rows.retain(|row| self != Self::Results || !row.trial.is_twin);
+        rows
     }
 }
 
-fn array_of_load(row: &Row) -> &'static str {
-    match (&row.trial.workload, row.trial.subject.listing()) {
-        (Workload::Sale(Purpose::MapCheck), _) => "map_checks",
-        (Workload::Sale(Purpose::Spike), _) => "spike",
-        (Workload::Steady, _) => "latency",
-        (Workload::Crash, _) => "crashes",
-        (_, Listing::Ordinary) => "ordinary",
-        (_, Listing::Locks) if !row.trial.is_twin => "locks",
-        (_, Listing::Results | Listing::Loads | Listing::Locks) => "loads",
-    }
+/// Returns whether `row` is `validity.a_a_run`.
+fn is_a_a_run(run: &Run, row: &Row) -> bool {
+    let a_a_run = run.a_a_run(Condition::BASE);
+    a_a_run.is_some_and(|(_, repeat)| repeat.name == row.name)
 }
 
 /// Returns the fields of a library's main row, extended by the results of its other trials.
@@ -93,41 +130,21 @@ fn lock(run: &Run, row: &Row) -> Json {
         "is_sustained": load.map(|load| run.sustains(load)),
         (outage::OUTAGE): figure(Workload::Crash, outage::OUTAGE),
     });
-    extended(row, summary)
+    extended(run, row, summary)
 }
 
-fn steady_load(run: &Run, row: &Row) -> Json {
-    extended(row, json!({"is_sustained": run.sustains(row)}))
+fn prediction(check: &Check) -> Json {
+    json!({
+        "is_derived": true,
+        "wait_s": check.predicted.waits.map(Waits::longest_s),
+        "wait_with_margin_s": check.predicted.distance_s,
+        "is_contradicted": check.contradicts(),
+    })
 }
 
 /// Returns the content of `faults.json`. A journal that does not name its scenario yields `null`.
 pub(in crate::report) fn faults(run: &Run) -> Json {
     run.faults().iter().map(scenario).collect()
-}
-
-pub(in crate::report) fn assessment(assessment: Assessment) -> Json {
-    let Assessment {
-        fit, waits, sale, ..
-    } = assessment;
-    json!({
-        "fit": fit,
-        "winners_wait_s": waits.map(|it| it.winners_s),
-        "losers_wait_s": waits.filter(|_| !assessment.ignores_losers).map(|it| it.losers_s),
-        "measured_in": sale.or(assessment.harder_sale).map(|sale| &sale.name),
-    })
-}
-
-fn map_cell(cell: &MapCell) -> Json {
-    let contradictions = cell.checks.iter().filter(|check| check.contradicts());
-    json!({
-        "units": cell.demand.units,
-        "buyers_per_s": cell.demand.buyers_per_s,
-        "name": cell.design.name,
-        "needs": Effort::of(cell.design),
-        "holds": cell.assessment.holds(),
-        "assessment": assessment(cell.assessment),
-        "contradicted_by": contradictions.map(|check| &check.sale.name).collect::<Vec<_>>(),
-    })
 }
 
 fn model(run: &Run, row: &Row) -> Option<Json> {
@@ -143,6 +160,7 @@ fn model(run: &Run, row: &Row) -> Option<Json> {
         })
         .collect();
     Some(json!({
+        "is_derived": true,
         "fixed_ms": 1e3 / model.rate_at(0.0),
         "round_trips_per_order": model.round_trips,
         "is_slope_reliable": model.reliable_round_trips().is_some(),
@@ -161,7 +179,7 @@ fn validity(run: &Run) -> Json {
         "a_a_band": run.band().and_then(|(_, ratio)| ratio.interval),
         "a_a_ratio": run.band().map(|(_, ratio)| ratio.value),
         "passes_a_a_check": run.passes_a_a_check(Condition::BASE),
-        "a_a_run": run.a_a_run(Condition::BASE).map(|(_, repeat)| repeat),
+        "a_a_run": run.a_a_run(Condition::BASE).map(|(_, repeat)| with_ratios(run, repeat)),
         "detectable_difference": run.detectable_difference(Condition::BASE),
         "client_bound": names_where(run, Row::is_client_bound),
         "disturbed": names_where(run, |row| row.is_disturbed),
@@ -216,6 +234,8 @@ fn result(run: &Run, row: &Row) -> Json {
             "before_write": row.stall_before_write(),
             "worst": row.worst_stall(),
         },
+        "stale_flag": (row.trial.front() == Some(Front::Flag))
+            .then(|| json!({"is_derived": true, "seconds": FLAG_LIFETIME.as_secs_f64()})),
         "safety": {
             "verdict": run.verdict(row),
             "invariants": applied_invariants(run, row),
@@ -228,17 +248,50 @@ fn result(run: &Run, row: &Row) -> Json {
             "phantom_orders": worst_count("S5"),
         },
     });
-    extended(row, summary)
+    extended(run, row, summary)
 }
 
-fn extended(row: &Row, summary: Json) -> Json {
-    let mut result = json!(row);
+fn extended(run: &Run, row: &Row, summary: Json) -> Json {
+    let mut result = with_ratios(run, row);
     if let Json::Object(fields) = &mut result
         && let Json::Object(summary) = summary
     {
         fields.extend(summary);
     }
     result
+}
+
+/// Returns the fields of `row`, with the ratios of its throughput to those of the rows that the report
+/// compares it with: the original of the A/A run, and a variant's baseline.
+fn with_ratios(run: &Run, row: &Row) -> Json {
+    let condition = Condition::of(row);
+    let a_a_run = run.a_a_run(condition);
+    let mut references = Vec::from_iter(a_a_run.map(|(original, _)| original));
+    let designs = run.designs().filter(|it| it.row.name == row.name);
+    references.extend(designs.map(|it| it.baseline));
+    references.dedup_by_key(|it| it.name.clone());
+    references.retain(|it| it.name != row.name);
+
+    let is_repeat = a_a_run.is_some_and(|(_, repeat)| repeat.name == row.name);
+    let ratios = references.into_iter().filter_map(|reference| {
+        let tested = if is_repeat {
+            run.a_a_ratio(condition)
+        } else {
+            run.tested_ratio(row, reference).ok()
+        };
+        let untested = || {
+            Some(Value::without_interval(
+                row.throughput_ratio(reference)?.value,
+            ))
+        };
+        Some((reference.name.clone(), json!(tested.or_else(untested)?)))
+    });
+
+    let mut json = json!(row);
+    if row.throughput().is_some() && row.group != Group::Faults {
+        json["throughput_ratios"] = ratios.collect();
+    }
+    json
 }
 
 /// Returns the ids of the invariants that the load or a confirmed fault put to the test.

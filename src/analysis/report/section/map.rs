@@ -12,9 +12,20 @@ use flashlock_trial::queueing::{
 use super::distinct;
 use super::explanation::{code_reference, description};
 use super::rates::titled;
-use crate::advise::{Check, Effort, Fit, MapCell, flag_caveat, map_of, most_named};
+use crate::advise::{Effort, Fit, MapCell, flag_caveat, most_named, service_reach};
 use crate::by_id;
 use crate::run::{Row, Run};
+
+/// Why a cell recommends no design.
+#[derive(Clone, Copy, PartialEq)]
+enum Gap {
+    /// A design held a real sale of this size, but the model's margin does not vouch for it.
+    NoMargin,
+    /// The model expects a design to hold without its margin, and no real sale shows that.
+    Borderline,
+    BeyondRun,
+    NoDesign,
+}
 
 pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
     let mut reasons = vec![text!("map-rule", arrivals = ARRIVALS_S, limit = PROMPT_S)];
@@ -39,14 +50,11 @@ pub(super) fn conclusion(run: &Run, cells: &[MapCell]) -> Conclusion {
         )
     });
     let mut notes = distinct(holding.iter().map(|row| explain_design(run, row)));
-    notes.extend(
-        distinct(cells.iter().filter_map(|cell| gap(cell.assessment.fit)))
-            .into_iter()
-            .map(|(label, content)| text!("labelled", label = label, content = content)),
-    );
+    let gaps = distinct(cells.iter().filter_map(Gap::of));
+    notes.extend(gaps.into_iter().map(Gap::note));
     notes.push(method(cells));
     if transactions == Transactions::Ordinary {
-        notes.extend(service_reach(run));
+        notes.extend(service_note(run));
     }
 
     Conclusion {
@@ -91,27 +99,15 @@ pub(super) fn advice(cells: &[MapCell]) -> Text {
     Text::Sentences(sentences)
 }
 
-/// Names the largest sales that the service holds without its queue, which is less durable.
-fn service_reach(run: &Run) -> Option<Text> {
-    let held: Vec<_> = map_of(run, Transactions::Flashlock)
-        .iter()
-        .filter(|cell| {
-            cell.assessment.fit == Fit::Holds && Effort::of(cell.design) != Effort::Queue
-        })
-        .map(|cell| cell.demand)
-        .collect();
-    let largest = held.iter().rev().filter(|sale| {
-        held.iter()
-            .all(|other| other == *sale || !sale.is_within(*other))
-    });
-    let sales = largest.map(|sale| {
+fn service_note(run: &Run) -> Option<Text> {
+    let sales = Vec::from_iter(service_reach(run).into_iter().map(|sale| {
         text!(
             "map-service-sale",
             units = format_number(sale.units),
             rate = format_number(sale.buyers_per_s)
         )
-    });
-    (!held.is_empty()).then(|| text!("map-service-reach", sales = Text::Clauses(sales.collect())))
+    }));
+    (!sales.is_empty()).then(|| text!("map-service-reach", sales = Text::Clauses(sales)))
 }
 
 fn table(run: &Run, cells: &[MapCell]) -> Table {
@@ -125,27 +121,36 @@ fn table(run: &Run, cells: &[MapCell]) -> Table {
     table
 }
 
-/// Names the design, with its measured p99, and with that of any design which has failed the model.
+/// Names the design or the gap, with the measured p99 of the real sales that bear on it.
 fn cell(cell: &MapCell) -> Cell {
-    let answer = match (gap(cell.assessment.fit), cell.assessment.sale) {
-        (Some((label, _)), _) => label,
-        (None, Some(sale)) => text!(
-            "qualified",
-            name = name(cell.design),
-            qualifier = wait(sale)
-        ),
-        (None, None) => name(cell.design),
+    let with_wait =
+        |name: Text, sale: &Row| text!("qualified", name = name, qualifier = wait(sale));
+    let gap = Gap::of(cell);
+    let answer = match (gap, held_sale(cell)) {
+        (Some(Gap::NoMargin), Some(sale)) => {
+            with_wait(Text::list([name(sale), Gap::NoMargin.label()]), sale)
+        }
+        (Some(gap), _) => gap.label(),
+        (None, _) => match cell.assessment.sale {
+            Some(sale) => with_wait(name(cell.design), sale),
+            None => name(cell.design),
+        },
     };
-    let refuted = cell
-        .checks
-        .iter()
-        .filter(|check| check.contradicts() && !check.has_held);
-    let refuted = refuted.map(|Check { sale, .. }| {
-        text!("map-refuted", row = sale.design_label(), wait = wait(sale))
-    });
+
+    // Beside a design that holds, only a failure that the model did not expect is news.
+    let failed = (cell.checks.iter())
+        .filter(|check| !check.has_held && (gap.is_some() || check.contradicts()))
+        .map(|check| check.sale)
+        .map(|sale| text!("map-refuted", row = sale.design_label(), wait = wait(sale)));
     Cell::Text(Text::Clauses(
-        std::iter::once(answer).chain(refuted).collect(),
+        std::iter::once(answer).chain(failed).collect(),
     ))
+}
+
+/// Returns a real sale of the cell's size that has held.
+fn held_sale<'a>(cell: &MapCell<'a>) -> Option<&'a Row> {
+    let check = cell.checks.iter().find(|check| check.has_held)?;
+    Some(check.sale)
 }
 
 /// Shows the p99 of a sale, unless buyers gave up.
@@ -173,13 +178,34 @@ fn name(design: &Row) -> Text {
     }
 }
 
-/// Returns the label of a cell in which no design is shown to hold, and its meaning.
-fn gap(fit: Fit) -> Option<(Text, Text)> {
-    match fit {
-        Fit::Holds => None,
-        Fit::Slow | Fit::Marginal => Some((text!("map-marginal"), text!("map-marginal-note"))),
-        Fit::Unmeasured => Some((text!("map-beyond"), text!("map-beyond-note"))),
-        Fit::Fails => Some((text!("advice-nothing"), text!("map-none-note"))),
+impl Gap {
+    fn of(cell: &MapCell) -> Option<Self> {
+        match cell.assessment.fit {
+            Fit::Holds => None,
+            _ if held_sale(cell).is_some() => Some(Self::NoMargin),
+            Fit::Slow | Fit::Marginal => Some(Self::Borderline),
+            Fit::Unmeasured => Some(Self::BeyondRun),
+            Fit::Fails => Some(Self::NoDesign),
+        }
+    }
+
+    fn label(self) -> Text {
+        match self {
+            Self::NoMargin => text!("map-no-margin"),
+            Self::Borderline => text!("map-marginal"),
+            Self::BeyondRun => text!("map-beyond"),
+            Self::NoDesign => text!("advice-nothing"),
+        }
+    }
+
+    fn note(self) -> Text {
+        let meaning = match self {
+            Self::NoMargin => text!("map-no-margin-note"),
+            Self::Borderline => text!("map-marginal-note"),
+            Self::BeyondRun => text!("map-beyond-note"),
+            Self::NoDesign => text!("map-none-note"),
+        };
+        text!("labelled", label = self.label(), content = meaning)
     }
 }
 
