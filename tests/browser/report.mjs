@@ -24,7 +24,7 @@ async function checkTimelineLink(page) {
 }
 
 async function checkSorting(page) {
-  const table = page.locator("#performance table").first();
+  const table = page.locator("#performance table:has(td:nth-child(3)[data-value])").first();
   await table.locator("thead th:nth-child(3) button").dblclick();
   const values = await table
     .locator("td:nth-child(3)[data-value]")

@@ -4,8 +4,11 @@ use flashlock_document::text::{Text, text};
 use flashlock_trial::check::{MUTUAL_EXCLUSION, Verdict};
 
 use super::faults::scenario_name;
-use super::{LISTED_MAX, distinct, locks};
+use super::{distinct, locks};
 use crate::run::{Expectation, Row, Run};
+
+/// One cause can affect every row of a default run, which are then all named.
+const NAMES_MAX: usize = 24;
 
 /// Returns one sentence for each cause, with the rows that it affects and its remedy.
 pub(in crate::report) fn causes(run: &Run) -> Vec<Text> {
@@ -22,7 +25,7 @@ pub(in crate::report) fn causes(run: &Run) -> Vec<Text> {
     let mut sentences = Vec::new();
     for shared in distinct(rows.iter().map(|row| cause(row))) {
         let sharing = rows.iter().filter(|row| cause(row) == shared);
-        let names = Text::abbreviated(sharing.map(|row| name(row)), LISTED_MAX);
+        let names = Text::abbreviated(sharing.map(|row| name(row)), NAMES_MAX);
         sentences.push(text!("inconclusive-rows", rows = names, cause = shared));
     }
     sentences.extend(locks::failures(run));

@@ -3,7 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Section, Table};
 use flashlock_service::domain::activity::Guard;
-use flashlock_service::domain::strategy::{Server, StrategyKind};
+use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::refusal;
 use flashlock_trial::metrics::steady::{P50, P99};
@@ -76,7 +76,9 @@ fn legend(run: &Run, tables: &[Table], entries: &[Entry]) -> Vec<Text> {
     if has_column(text!("locks-outage")) {
         let mut sentences = vec![text!("summary-outage")];
         let mut crashes = run.rows_with(Workload::Crash);
-        if crashes.any(|row| row.trial.server() == Some(Server::Zookeeper)) {
+        if crashes
+            .any(|row| row.trial.subject.is_strategy() && row.strategy() == StrategyKind::Zookeeper)
+        {
             sentences.push(text!("summary-outage-tick"));
         }
         notes.push(Text::Sentences(sentences));
