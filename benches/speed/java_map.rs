@@ -20,6 +20,8 @@ const BUYERS_PER_S_MAX: f64 = 10_000.0;
 #[derive(Deserialize)]
 struct Report {
     map: Vec<Cell>,
+    /// Schema 2 has the summary's map under this name.
+    ordinary_map: Option<Vec<Cell>>,
 }
 
 #[derive(Deserialize)]
@@ -54,7 +56,8 @@ pub async fn check(report: Option<&Path>) -> Outcome<Vec<Row>> {
     let report = report.ok_or(
         "java-map needs --report, from flashlock compare --profile standard --database mysql",
     )?;
-    let mut cells = serde_json::from_slice::<Report>(&std::fs::read(report)?)?.map;
+    let report: Report = serde_json::from_slice(&std::fs::read(report)?)?;
+    let mut cells = report.ordinary_map.unwrap_or(report.map);
     cells.retain(|cell| cell.assessment.fit != Fit::Other && cell.buyers_per_s <= BUYERS_PER_S_MAX);
     cells.sort_by(|a, b| a.buyers_per_s.total_cmp(&b.buyers_per_s));
     if cells.is_empty() {
