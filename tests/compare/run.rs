@@ -1,6 +1,8 @@
 //! End-to-end tests of the harness commands on real servers: their output and exit codes.
 
+mod agreement;
 mod conditions;
+mod damage;
 mod faults;
 mod incident;
 mod locks;
