@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use flashlock_lab::adapter::protocol::{Backend, Library};
-use flashlock_platform::files::file_error;
+use flashlock_platform::files::read_json;
 use flashlock_service::domain::activity::Guard;
 use serde::{Deserialize, Serialize};
 
@@ -117,9 +117,7 @@ impl Record {
         if !path.exists() {
             return Ok(None);
         }
-        fs::read(&path)
-            .and_then(|json| Ok(Some(serde_json::from_slice(&json)?)))
-            .map_err(|error| file_error(&path, error))
+        read_json(&path).map(Some)
     }
 
     /// Returns whether a defect has been found that `--accept` does not name.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::{Lab, LabError};
+use flashlock_platform::files::read_json;
 use futures::future::LocalBoxFuture;
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -19,11 +20,12 @@ use crate::lifecycle::FAILURE_PREFIX;
 /// Replaces their journals in `dir`, using the run's database and conditions.
 pub fn repeat(dir: &Path) -> LocalBoxFuture<'_, Result<(), LabError>> {
     Box::pin(async move {
-        let plan = read_json(dir, "plan.json")?;
-        let environment = read_json(dir, "environment.json")?;
+        let plan: Json = read_json(&dir.join("plan.json"))?;
+        let environment: Json = read_json(&dir.join("environment.json"))?;
         let version = environment[DatabaseKind::Mariadb.to_string()]["version"].as_str();
         let database = version.map_or(DatabaseKind::Postgres, DatabaseKind::of_mysql_family);
         let mut conditions = RunConditions::deserialize(&plan).map_err(LabError::other)?;
+        validate(conditions, &dir.join("plan.json"))?;
         let injection = if plan["spare"] == true {
             Injection::DryRun
         } else {
@@ -37,6 +39,7 @@ pub fn repeat(dir: &Path) -> LocalBoxFuture<'_, Result<(), LabError>> {
         }
         // The plan lacks the delay that a comparison adds by default.
         conditions.rtt_ms = Some(journal::open(&jobs[0].journal)?.0.conditions.rtt_ms);
+        validate(conditions, &jobs[0].journal)?;
 
         let lab = Lab::new()?;
         run_jobs(
@@ -45,6 +48,15 @@ pub fn repeat(dir: &Path) -> LocalBoxFuture<'_, Result<(), LabError>> {
         )
         .await
     })
+}
+
+/// Fails unless the command line could have given the `conditions` that were read from `file`.
+fn validate(conditions: RunConditions, file: &Path) -> Result<(), LabError> {
+    for (parameter, value) in conditions.fixed() {
+        let invalid = |error| LabError::other(format!("{}: {error}", file.display()));
+        parameter.validate(value).map_err(invalid)?;
+    }
+    Ok(())
 }
 
 fn failed_jobs(dir: &Path) -> Result<Vec<Job>, LabError> {
@@ -64,10 +76,4 @@ fn failed_jobs(dir: &Path) -> Result<Vec<Job>, LabError> {
         }
     }
     Ok(jobs)
-}
-
-fn read_json(dir: &Path, name: &str) -> Result<Json, LabError> {
-    let path = dir.join(name);
-    let read = || Ok::<_, std::io::Error>(serde_json::from_slice(&std::fs::read(&path)?)?);
-    read().map_err(|error| LabError::other(format!("{}: {error}", path.display())))
 }

@@ -108,6 +108,21 @@ fn an_endless_file_that_names_no_trial_is_an_error() {
     }
 }
 
+#[test]
+fn an_impossible_condition_is_not_repeated() {
+    for (field, value) in [("hold_ms", json!(1e300)), ("processes", json!(60_000))] {
+        let run = copy_of("tests/fixtures/850ab16/faults");
+        let file = run.path().join("plan.json");
+        let mut plan: Value = serde_json::from_str(&read(&file)).unwrap();
+        plan[field] = value;
+        fs::write(file, plan.to_string()).unwrap();
+
+        let Finished { code, output } = bounded("faults --repeat", run.path());
+        let is_named = output.contains(&format!("plan.json: {field} must be"));
+        assert!(code == USAGE_ERROR && is_named, "{output}");
+    }
+}
+
 /// Returns the JSON pointer of each number in `json`, including those that are stored as text.
 fn pointers(json: &Value, pointer: &str) -> Vec<String> {
     let below = |(key, value): (String, &Value)| pointers(value, &format!("{pointer}/{key}"));
