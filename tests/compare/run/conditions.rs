@@ -188,8 +188,7 @@ fn assert_conditions_combine(database: &str) {
     );
     let (report, output) = compare(&options, None);
     assert!(!output.contains("stands in"), "{output}");
-    let header =
-        "3 service processes, 2 ms added to each round trip, 50 ms of work per order under the lock, 2 SKUs";
+    let header = "3 service processes, 2 ms added to each round trip, 50 ms of work per order under the lock, 2 SKUs";
     assert!(output.contains(header), "{output}");
 
     for row in report["curves"].as_array().unwrap() {

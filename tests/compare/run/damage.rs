@@ -131,11 +131,17 @@ fn pointers(json: &Value, pointer: &str) -> Vec<String> {
         Value::String(text) if text.parse::<f64>().is_ok() => vec![pointer.to_string()],
         Value::Array(items) => {
             let items = items.iter().enumerate();
-            items.map(|(index, it)| (index.to_string(), it)).flat_map(below).collect()
+            items
+                .map(|(index, it)| (index.to_string(), it))
+                .flat_map(below)
+                .collect()
         }
         Value::Object(fields) => {
             let fields = fields.iter();
-            fields.map(|(name, it)| (name.clone(), it)).flat_map(below).collect()
+            fields
+                .map(|(name, it)| (name.clone(), it))
+                .flat_map(below)
+                .collect()
         }
         Value::Null | Value::Bool(_) | Value::String(_) => Vec::new(),
     }

@@ -121,7 +121,10 @@ pub fn numbers(text: &str) -> Vec<Printed<'_>> {
 pub fn mentions(text: &str, phrase: &str) -> bool {
     let continues = |it: char| it.is_ascii_alphanumeric() || it == '-';
     text.match_indices(phrase).any(|(start, _)| {
-        let before = text[..start].strip_suffix('.').unwrap_or(&text[..start]);
-        !before.ends_with(continues) && !text[start + phrase.len()..].starts_with(continues)
+        let before = &text[..start];
+        let is_fraction = before.ends_with('.') && phrase.starts_with(char::is_numeric);
+        !is_fraction
+            && !before.ends_with(continues)
+            && !text[start + phrase.len()..].starts_with(continues)
     })
 }

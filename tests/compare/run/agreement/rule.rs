@@ -58,7 +58,11 @@ pub fn faults(html: &str, report: &Value) -> Vec<String> {
         faults: Vec::new(),
     };
 
-    for block in page.blocks.iter().filter(|it| !QUOTATIONS.contains(&it.title.as_str())) {
+    for block in page
+        .blocks
+        .iter()
+        .filter(|it| !QUOTATIONS.contains(&it.title.as_str()))
+    {
         for table in &block.tables {
             rule.check_table(block, table);
         }
@@ -137,9 +141,8 @@ impl Rule {
         let relevant = Vec::from_iter(self.facts.iter().filter(is_relevant));
 
         for printed in numbers(place.text) {
-            let is_condition = |it: &Condition| {
-                it.is_named_in(&format!("{} {}", printed.text, printed.unit))
-            };
+            let is_condition =
+                |it: &Condition| it.is_named_in(&format!("{} {}", printed.text, printed.unit));
             if !is_unit_of_figure(printed.unit) || self.conditions.iter().any(is_condition) {
                 continue;
             }
@@ -166,8 +169,7 @@ impl Rule {
         let condition = fact.row.as_ref().and_then(|row| row.condition.as_ref());
         // A derived figure can rest on several conditions, and the evidence of a violation needs none.
         let needs_label = self.conditions.len() > 1 && !fact.is_derived && !fact.is_of("checks");
-        let Some(condition) = condition.filter(|_| needs_label)
-        else {
+        let Some(condition) = condition.filter(|_| needs_label) else {
             return true;
         };
         let names_any = |text: &&String| self.conditions.iter().any(|it| it.is_named_in(text));
