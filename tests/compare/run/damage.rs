@@ -197,10 +197,12 @@ fn mutate_run(run: &Path, rng: &mut StdRng) {
         let count = read(&file).lines().count();
         // The rare kinds of events are at both ends of a journal.
         let near_end = rng.random_range(1..count.min(12));
-        let lines = [0, near_end, count - near_end, rng.random_range(0..count)];
-        match *lines.choose(rng).unwrap() {
-            0 => edit_line(&file, 0, |it| mutate::<Trial>(it, rng)),
-            index => edit_line(&file, index, |it| mutate::<Event>(it, rng)),
+        let lines = [near_end, count - near_end, rng.random_range(1..count)];
+        edit_line(&file, *lines.choose(rng).unwrap(), |it| {
+            mutate::<Event>(it, rng)
+        });
+        for _ in 0..*[0, 1, 12].choose(rng).unwrap() {
+            edit_line(&file, 0, |it| mutate::<Trial>(it, rng));
         }
     }
 }
