@@ -256,7 +256,7 @@ fn assert_batches_pay_for_each_order(database: &str) {
     assert_eq!(report["plan"]["steady_rate"], 25.0);
     assert_eq!(report["latency"], Value::Array(Vec::new()));
     assert_eq!(report["validity"]["is_partial"], false);
-    assert!(output.contains("overloaded"), "{output}");
+    assert!(output.contains("was skipped, because"), "{output}");
     let (_, preview) = output
         .split_once("These are the orders per second")
         .unwrap();
