@@ -205,7 +205,7 @@ fn a_run_can_keep_only_its_reports_and_show_its_progress_in_chinese() {
     let out = tempfile::tempdir().unwrap();
     let dir = out.path().to_str().unwrap();
     let run = "compare --database sqlite --strategies db-version --batch-max 1 --blocks 1 \
-        --profile standard --capacity-blocks 0 --stock 20 --lang zh --reports-only --out";
+        --vary crowd=8 --stock 20 --lang zh --reports-only --out";
     let run: Vec<_> = run.split(' ').chain([dir]).collect();
     let Finished { code, output } = flashlock(&run);
     assert_eq!(code, Some(0), "{output}");
