@@ -34,6 +34,7 @@ fn every_design_passes_the_checks(database: &str) {
         ),
         out.path(),
     );
+    let output = Vec::from_iter(output.split_whitespace()).join(" ");
     assert!(output.contains("oversells if Redis loses data"), "{output}");
     assert!(
         output.contains("deducts the stock in Redis alone"),

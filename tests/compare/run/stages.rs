@@ -72,11 +72,12 @@ fn the_standard_profile_runs_two_delays_the_whole_flow_and_both_times_of_deducti
     // The same configurations ran again with latency, which the journals confirm.
     let results = report["results"].as_array().unwrap();
     assert!(results.iter().all(|row| row["trial"]["rtt_ms"] == 0.0));
+    let curves = report["curves"].as_array().unwrap();
     assert_eq!(
-        report["curves"][0]["name"],
-        "db-conditional-update (again), rtt_ms 1"
+        curves[0]["name"],
+        "db-conditional-update, batch 4 (again), rtt_ms 1"
     );
-    for row in report["curves"].as_array().unwrap() {
+    for row in curves {
         let round_trip_ms = row["figures"]["round_trip_ms"]["value"].as_f64();
         assert!(round_trip_ms >= Some(1.0), "{row}");
     }
