@@ -68,7 +68,7 @@ impl Recorded {
 fn a_safe_row_is_ok_and_has_no_failure_text() {
     let report = Recorded::new().json();
     let fenced = &report["results"][1];
-    assert_eq!(report["recommendation"], "redis-set-nx + fence");
+    assert_eq!(report["map"][0]["name"], "redis-set-nx + fence");
     assert_eq!(fenced["safety"]["verdict"], "ok");
     assert!(
         fenced["safety"]["invariants"]
@@ -104,7 +104,7 @@ fn an_interrupted_run_is_partial_and_not_ranked() {
 
         let report = run.json();
         assert_eq!(report["validity"]["is_partial"], true);
-        assert!(report["recommendation"].is_null());
+        assert!(report["conclusion"].is_null());
         assert!(run.command(&["report"]).output.contains("Partial report"));
         assert!(
             run.command(&["advise", "--json", "--run"])

@@ -364,12 +364,12 @@ fn a_design_that_is_too_slow_to_sell_out_costs_only_its_own_rank() {
     ];
     let report = Report::of(&sales);
     assert_eq!(report.outcome, Outcome::Unknown);
-    assert_eq!(report.json["recommendation"], "db-advisory");
+    assert_eq!(report.json["conclusion"]["name"], "db-advisory");
 
     sales.push(Sale::oversold("db-version"));
     let report = Report::of(&sales);
     assert_eq!(report.outcome, Outcome::Violated);
-    assert!(report.json["recommendation"].is_null());
+    assert!(report.json["conclusion"].is_null());
 }
 
 #[test]
@@ -634,7 +634,7 @@ fn a_faster_strategy_is_chosen_only_if_the_simplest_does_not_hold() {
             .with_ms_per_order(2.0)
             .write_ten_blocks(dir.path());
         assert_eq!(
-            Report::new(dir.path(), Language::En).json["recommendation"],
+            Report::new(dir.path(), Language::En).json["map"][0]["name"],
             expected
         );
     }

@@ -51,7 +51,8 @@ pub(super) fn method(run: &Run, has_map: bool) -> Section {
     let disturbed = results_where(run, |row| row.is_disturbed);
 
     let cores = run
-        .choices()
+        .rows_at(run.headline_condition())
+        .filter(|row| row.is_candidate())
         .filter_map(|row| row.figure(metric::BUYERS_CORES));
     let cores = Cell::number(cores.reduce(f64::max));
 

@@ -6,6 +6,7 @@ use flashlock_service::domain::activity::Guard;
 use flashlock_trial::check::{CHECKS, Check, Finding, MUTUAL_EXCLUSION, Verdict};
 use flashlock_trial::metric;
 
+use super::condition::labelled;
 use crate::by_id;
 use crate::run::{Expectation, NO_OVERSELLING, Row, Run};
 
@@ -55,7 +56,7 @@ pub(super) fn invariants(run: &Run) -> Section {
     Section::new(
         text!("invariants-title"),
         text!("invariants-note"),
-        Table::new(headings, rows),
+        labelled(run, &listed, Table::new(headings, rows)),
     )
 }
 

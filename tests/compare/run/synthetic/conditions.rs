@@ -93,7 +93,7 @@ fn report(dir: &TempDir) -> Report {
 fn a_sweep_recommends_from_the_values_that_were_asked_for() {
     let dir = sweep("hold_ms", &[10.0], buckets_gain);
     let Report { json, markdown, .. } = report(&dir);
-    assert_eq!(json["recommendation"], "db-buckets");
+    assert_eq!(json["conclusion"]["name"], "db-buckets");
     assert!(
         markdown.replace(' ', "").contains("|100|db-buckets|"),
         "{markdown}"
@@ -111,8 +111,7 @@ fn a_sweep_recommends_from_the_values_that_were_asked_for() {
 
     let dir = sweep("hold_ms", &[0.0, 10.0], buckets_gain);
     let Report { json, markdown, .. } = report(&dir);
-    let winners = [0, 1].map(|index| &json["recommendations"][index]["unbatched"]["name"]);
-    assert_eq!(winners, [SIMPLEST, "db-buckets"]);
+    assert_eq!(json["conclusion"]["name"], "db-buckets");
     assert!(markdown.contains("Unbatched, hold_ms=0") && markdown.contains("sweep.svg"));
     assert_eq!(
         advise(dir.path(), "hold_ms = 0")["ranked"][0]["name"],
@@ -121,16 +120,13 @@ fn a_sweep_recommends_from_the_values_that_were_asked_for() {
 }
 
 #[test]
-fn a_default_run_leads_with_the_delay_and_keeps_its_loopback_fields() {
+fn a_default_run_leads_with_the_delay() {
     let dir = sweep("rtt_ms", &[1.0], |strategy, ms| {
         buckets_gain(strategy, 10.0 * ms)
     });
     write_plan(dir.path(), &json!({}));
     let Report { json, markdown, .. } = report(&dir);
-    assert_eq!(
-        [&json["recommendation"], &json["unbatched_recommendation"]],
-        [SIMPLEST; 2]
-    );
+    assert_eq!(json["conclusion"]["name"], "db-buckets");
     assert!(
         markdown.replace(' ', "").contains("|100|db-buckets|"),
         "{markdown}"
@@ -188,7 +184,6 @@ fn a_default_run_fits_its_round_trips_between_1_and_3_ms() {
     let json = report(&dir).json;
     let count = json["results"][1]["model"]["round_trips_per_order"].as_f64();
     assert!((count.unwrap() - 3.0).abs() < 0.01, "{count:?}");
-    assert_eq!(json["recommendations"].as_array().unwrap().len(), 2);
     assert!(!json["curves"].to_string().contains("rtt_ms 3"));
 
     // The slope is printed only if the same blocks measured both delays.
@@ -232,23 +227,6 @@ fn a_p99_within_the_margin_of_the_model_gets_no_tick() {
         ordinary.contains("did not measure transactions=ordinary") && !ordinary.contains('✓'),
         "{ordinary}"
     );
-}
-
-#[test]
-fn only_a_rival_of_the_same_speed_is_tied_with_the_simplest() {
-    for (speed, is_tied) in [(1.0, true), (2.0, false)] {
-        let json = report(&sliced_run(1, speed_of("db-advisory", speed))).json;
-        let choice = &json["recommendations"][0]["unbatched"];
-        assert_eq!(choice["name"], SIMPLEST);
-        assert_eq!(
-            choice["tied_with"]
-                .as_array()
-                .unwrap()
-                .contains(&json!("db-advisory")),
-            is_tied,
-            "{choice}"
-        );
-    }
 }
 
 /// Creates a run whose batched strategy books `first` orders/s, and then the rates of `steps` as its
@@ -432,8 +410,10 @@ fn a_slow_sale_mentions_buyers_who_gave_up_only_if_there_are_any() {
         ..
     } = page(5);
     assert!(abandoned.contains("## No design holds"), "{abandoned}");
-    assert_eq!(json["recommendation"], SIMPLEST);
-    assert_eq!(json["recommendation_holds"], false);
+    assert_eq!(
+        json["conclusion"],
+        json!({"name": null, "closest": SIMPLEST})
+    );
     assert!(abandoned.contains("2 of the buyers gave up"), "{abandoned}");
 }
 

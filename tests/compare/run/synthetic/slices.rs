@@ -194,7 +194,10 @@ fn a_lease_check_is_unsafe_even_without_a_scenario_that_shows_it() {
     ]);
     let json = report(&run).json;
     assert_eq!(json["outcome"], "held");
-    assert!(json["recommendation"].is_null());
+    assert_eq!(
+        json["conclusion"].get("name"),
+        Some(&serde_json::Value::Null)
+    );
 }
 
 #[test]

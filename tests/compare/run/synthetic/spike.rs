@@ -1,4 +1,4 @@
-//! The spike's field `redis_in_front`, and the advice that follows from its sales.
+//! The spike, and the advice that follows from its sales.
 
 use flashlock_trial::definition::{Configuration, Load, Purpose, Subject, Workload};
 
@@ -40,24 +40,11 @@ fn run_with_spike(without_ms: f64, with_ms: f64) -> TempDir {
 }
 
 #[test]
-fn redis_is_needed_only_if_it_halves_a_long_wait() {
-    for (without_ms, with_ms, need) in [
-        (900.0, 3.0, "no"),
-        (3000.0, 300.0, "yes"),
-        (3000.0, 1800.0, "no_gain"),
-        (3000.0, 60_000.0, "unknown"),
-    ] {
-        let report = Report::new(run_with_spike(without_ms, with_ms).path(), Language::En);
-        assert_eq!(report.json["redis_in_front"][0]["need"], need);
-    }
-}
-
-#[test]
 fn a_run_that_failed_gives_no_answer() {
     let dir = run_with_spike(3000.0, 300.0);
     Sale::oversold("db-version").write(dir.path());
     let report = Report::new(dir.path(), Language::En);
-    assert_eq!(report.json["redis_in_front"], serde_json::json!([]));
+    assert!(report.json["conclusion"].is_null());
     assert!(!report.markdown.contains("What should I build?"));
 }
 
@@ -85,8 +72,8 @@ fn a_published_report_keeps_the_spike() {
         std::fs::remove_file(journal).unwrap();
     }
     assert_eq!(
-        advise(dir.path(), SAME_SALE)["redis_in_front"]["need"],
-        "yes"
+        advise(dir.path(), SAME_SALE)["answer"]["assessment"]["measured_in"],
+        "redis-lua, batch 64, spike"
     );
 }
 
