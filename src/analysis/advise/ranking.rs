@@ -41,7 +41,7 @@ impl Field {
         }
     }
 
-    pub(crate) fn contains(self, _run: &Run, row: &Row) -> bool {
+    pub(crate) fn contains(self, row: &Row) -> bool {
         let transactions = row.trial.transactions();
         match self {
             Self::Ordinary => transactions == Transactions::Ordinary,
@@ -73,7 +73,7 @@ impl<'a> Ranking<'a> {
         let (qualified, ruled_out) = run
             .choices()
             .chain(run.ordinary())
-            .filter(|row| field.contains(run, row))
+            .filter(|row| field.contains(row))
             .map(|row| Candidate {
                 run,
                 row,
@@ -218,7 +218,7 @@ pub(crate) fn unmeasured(
         _ => {}
     }
     let mut rows = run.choices().chain(run.ordinary());
-    if !rows.any(|row| Field::of(requirements).contains(run, row)) {
+    if !rows.any(|row| Field::of(requirements).contains(row)) {
         missing.extend(
             requirements
                 .transactions

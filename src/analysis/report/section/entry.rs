@@ -58,7 +58,7 @@ impl<'a> Entry<'a> {
         let row = self
             .rows
             .iter()
-            .find(|row| row.is_candidate() && field.contains(self.run, row))?;
+            .find(|row| row.is_candidate() && field.contains(row))?;
         self.run.at(row, condition)
     }
 
