@@ -138,6 +138,9 @@ mod tests {
                 block,
                 ..Trial::default()
             });
+            record
+                .journal
+                .add("journal", crate::journal::EventKind::End);
             ready(if block > failing {
                 Ok(record)
             } else {
