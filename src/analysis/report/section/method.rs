@@ -6,6 +6,7 @@ use flashlock_service::domain::activity::Guard;
 use flashlock_trial::metric;
 
 use super::command::command;
+use super::rates::titled;
 use super::{condition, notes};
 use crate::by_id;
 use crate::run::{DURABILITY_FIELD, Row, Run};
@@ -60,7 +61,7 @@ pub(super) fn method(run: &Run, has_map: bool) -> Section {
     rows.extend(a_a_ratios);
     rows.extend([
         vec![Cell::Text(text!("validity-blocks")), blocks],
-        vec![Cell::Text(text!("validity-generator")), cores],
+        vec![Cell::Text(titled(run, text!("validity-generator"))), cores],
         vec![Cell::Text(text!("validity-client-bound")), client_bound],
         vec![Cell::Text(text!("validity-disturbed")), disturbed],
     ]);
