@@ -1,11 +1,15 @@
 //! Measures the table of locks: the libraries of `--lock`, and the ordinary transactions beside them.
 //!
-//! Each row has an [`Application`], whose processes stay up from the warm-up to the crash. A row that
+//! Each row has an [`Application`], whose processes stay up from the warm-up to the faults. A row that
 //! fails is recorded with its reason, and the others continue.
 
 mod application;
 mod crash;
+mod failover;
+mod faults;
+mod holder_pause;
 mod servers;
+mod stock_row;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,8 +20,6 @@ use flashlock_lab::LabError;
 use flashlock_trial::definition::Trial;
 use flashlock_trial::lifecycle::record_failure;
 use flashlock_trial::record::Record;
-use futures::future::try_join_all;
-use tokio::sync::Mutex;
 
 use self::application::Application;
 use self::servers::LockServers;
@@ -29,6 +31,8 @@ pub(super) struct Applications {
     running: Vec<Application>,
     out: PathBuf,
     failures: usize,
+    /// How often a node is killed, and how often one is frozen.
+    failovers: u16,
 }
 
 impl Applications {
@@ -38,6 +42,7 @@ impl Applications {
             running: Vec::new(),
             out: site.out.to_path_buf(),
             failures: 0,
+            failovers: table.failovers,
         };
         let rows = &table.rows;
         if rows.is_empty() {
@@ -120,23 +125,6 @@ impl Applications {
                 self.give_up(&failed.row, &error)
             }
         }
-    }
-
-    /// Kills a process of each row. The rows then wait for their leases concurrently.
-    pub(super) async fn crash(self) -> io::Result<()> {
-        if self.running.is_empty() {
-            return Ok(());
-        }
-        let progress = Progress::start(text!("progress-locks-crash"), self.running.len());
-        let turn = Mutex::new(());
-        let crashes = self.running.iter().enumerate().map(async |(index, it)| {
-            crash::run(it, &turn, journal_file(&self.out, "lock-crash", index)).await?;
-            progress.advance_concurrently();
-            Ok::<(), io::Error>(())
-        });
-        try_join_all(crashes).await?;
-        progress.finish();
-        Ok(())
     }
 
     /// Writes a journal without a final state, which makes the row inconclusive.

@@ -33,6 +33,8 @@ pub const CONTROL: StrategyKind = StrategyKind::NoLock;
 pub const UNLIMITED_STOCK: u32 = 1_000_000;
 /// The survivor of a crash sells these few units, so that its trial ends with a sell-out.
 const CRASH_STOCK: u32 = 20;
+/// Each of two processes sells one unit before a holder pauses, and both then want the last.
+const HOLDER_PAUSE_STOCK: u32 = 3;
 
 /// Returns the servers that `strategy` needs in addition to the database.
 pub fn servers_of(strategy: StrategyKind) -> &'static [&'static ServerKind] {
@@ -74,5 +76,15 @@ impl Trial {
             ..self.load
         };
         (self.deduction() != Some(Deduction::InsertOnly)).then(|| self.under(Workload::Crash, load))
+    }
+
+    /// Returns the trial that pauses a holder of this row's lock.
+    pub fn holder_pause(&self) -> Self {
+        let load = Load {
+            stock: HOLDER_PAUSE_STOCK,
+            skus: 1,
+            ..self.load
+        };
+        self.under(Workload::HolderPause, load)
     }
 }

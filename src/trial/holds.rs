@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use flashlock_service::domain::activity::Guard;
 
-use crate::definition::{Subject, Trial, Variant};
+use crate::definition::{Subject, Trial, Variant, Workload};
 use crate::history::History;
 use crate::journal::{Event, LockStep, Step};
 use crate::metric::Part::Mean;
@@ -65,9 +65,15 @@ impl OpenHold {
         } else {
             at
         };
+        // A paused holder stops renewing a session that may have begun long before its grant. Libraries renew
+        // within half a lease.
+        let expiry = match trial.workload {
+            Workload::HolderPause => self.hold.granted.midpoint(self.valid_until),
+            _ => self.valid_until,
+        };
         Hold {
             ended: ended.max(self.hold.granted),
-            is_late: at > self.valid_until,
+            is_late: at > expiry,
             ..self.hold
         }
     }
@@ -172,6 +178,25 @@ pub(crate) fn overlap_ms(holds: &[Hold]) -> f64 {
     overlap as f64 / 1e6
 }
 
+/// Returns each hold that was granted while another had not ended, after that other hold. Only a hold for
+/// which `excludes` is true must keep later ones out.
+pub(crate) fn overlaps(holds: &[Hold], excludes: impl Fn(&Hold) -> bool) -> Vec<[Hold; 2]> {
+    let mut pairs = Vec::new();
+    // Of the earlier holds, this is the one that ends last.
+    let mut holder: Option<Hold> = None;
+    for &hold in holds {
+        pairs.extend(
+            holder
+                .filter(|it| hold.granted < it.ended)
+                .map(|it| [it, hold]),
+        );
+        if excludes(&hold) && holder.is_none_or(|it| it.ended < hold.ended) {
+            holder = Some(hold);
+        }
+    }
+    pairs
+}
+
 /// Returns the holds that violate token monotonicity (L3): their token does not exceed one that was
 /// granted before they were requested.
 pub(crate) fn overtaking(holds: &[Hold]) -> Vec<Hold> {
@@ -240,6 +265,28 @@ mod tests {
             let overtaken = holds.iter().filter(|hold| is_overtaken(hold)).count();
             prop_assert_eq!(overtaking(&holds).len(), overtaken);
         }
+    }
+
+    #[test]
+    fn a_pause_excuses_a_hold_once_its_session_can_have_expired() {
+        let is_late = |workload, ended| {
+            let hold = Hold {
+                asked: 0,
+                granted: 10,
+                ended: 10,
+                token: None,
+                is_late: false,
+            };
+            let trial = Trial {
+                workload,
+                ..Trial::default()
+            };
+            let valid_until = 70;
+            OpenHold { hold, valid_until }.end(ended, &trial).is_late
+        };
+        assert!(is_late(Workload::HolderPause, 55));
+        assert!(!is_late(Workload::HolderPause, 35));
+        assert!(!is_late(Workload::SellOut, 55));
     }
 
     /// Holder `a` pauses past its lease, and `b` acquires the lock before `a` notices.

@@ -25,6 +25,7 @@
 
 pub mod buyers;
 pub mod check;
+pub mod cluster;
 pub mod definition;
 pub mod driver;
 pub mod explain;

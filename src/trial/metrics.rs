@@ -3,6 +3,7 @@
 mod checkout;
 mod cost;
 mod flow;
+pub mod lock_faults;
 pub mod outage;
 pub mod own_sale;
 pub mod refusal;
@@ -169,6 +170,7 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
         ANSWERS,
         IMPACT,
         outage::METRICS,
+        lock_faults::METRICS,
         HOLDS,
         FLOW,
         CHECKOUT,

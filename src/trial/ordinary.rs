@@ -32,7 +32,9 @@ pub use self::batches::EXTRA_STATEMENTS_TIME;
 pub(super) use self::buyer_set::write_stock_back;
 pub use self::flag::FLAG_LIFETIME;
 use self::flag::Flags;
-pub use self::library::{LibraryLock, LibraryReports, LibrarySetup, OWNERS};
+pub use self::library::{
+    LibraryLock, LibraryReports, LibrarySetup, OWNERS, OpenHold, PAUSED_BUYER,
+};
 pub use self::pool::CONNECTIONS_MAX;
 use self::pool::{Pool, wait_for};
 use self::transaction::{Outcome, Transaction};

@@ -157,6 +157,8 @@ pub struct LibraryFacts {
     pub lease_ms: u64,
     /// If this is false, the adapter has used the lease that the comparison requested.
     pub is_default_lease: bool,
+    /// Whether the library renews the lease while it holds the lock. A stored run may not say.
+    pub is_renewed: Option<bool>,
 }
 
 impl LibraryFacts {
@@ -172,7 +174,11 @@ impl LibraryFacts {
             ("lease_ms", self.lease_ms.to_string()),
             ("is_default_lease", self.is_default_lease.to_string()),
         ];
-        fields.map(|(name, value)| (name.to_string(), value)).into()
+        let renewal = self.is_renewed.map(|it| ("is_renewed", it.to_string()));
+        let fields = fields.into_iter().chain(renewal);
+        fields
+            .map(|(name, value)| (name.to_string(), value))
+            .collect()
     }
 
     pub fn from_section(section: &Facts) -> Option<Self> {
@@ -182,6 +188,7 @@ impl LibraryFacts {
             settings: section.get("library_settings")?.clone(),
             lease_ms: section.get("lease_ms")?.parse().ok()?,
             is_default_lease: section.get("is_default_lease")?.parse().ok()?,
+            is_renewed: section.get("is_renewed").and_then(|it| it.parse().ok()),
         })
     }
 }

@@ -14,7 +14,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use crate::services::Limits;
 
 /// The time after which the sentinels of [`Layout::Replicated`] consider a Redis to have failed.
-pub(crate) const SENTINEL_DETECTION: Duration = Duration::from_secs(5);
+pub const SENTINEL_DETECTION: Duration = Duration::from_secs(5);
 
 /// What a [`Testbed`](super::testbed::Testbed) starts.
 #[derive(Debug, Clone, Default)]
@@ -90,20 +90,7 @@ pub enum Role {
 impl Topology {
     /// Gives every server the replicas that it has in production.
     pub fn replicate(&mut self) {
-        for server in &mut self.servers {
-            let Some(set) = server.layout.kind().replica_set() else {
-                continue;
-            };
-            server.layout = Layout::Replicated(set);
-            if set.kind.has_sentinels() {
-                let detection_ms = SENTINEL_DETECTION.as_millis();
-                server.env.push(("DOWN_AFTER_MS", detection_ms.to_string()));
-            }
-            if set.kind.name == MARIADB.name {
-                // MySQL keeps and syncs its binary log by default.
-                server.add_options("--log-bin=binlog --sync-binlog=1");
-            }
-        }
+        self.servers.iter_mut().for_each(Server::replicate);
     }
 
     /// Returns whether [`Self::replicate`] has given the database a standby.
@@ -118,6 +105,22 @@ impl Server {
         Self {
             layout: Layout::Nodes(kind),
             env: Vec::new(),
+        }
+    }
+
+    /// Gives the server the replicas that it has in production, if it has any.
+    pub fn replicate(&mut self) {
+        let Some(set) = self.layout.kind().replica_set() else {
+            return;
+        };
+        self.layout = Layout::Replicated(set);
+        if set.kind.has_sentinels() {
+            let detection_ms = SENTINEL_DETECTION.as_millis();
+            self.env.push(("DOWN_AFTER_MS", detection_ms.to_string()));
+        }
+        if set.kind.name == MARIADB.name {
+            // MySQL keeps and syncs its binary log by default.
+            self.add_options("--log-bin=binlog --sync-binlog=1");
         }
     }
 

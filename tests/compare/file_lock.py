@@ -1,17 +1,20 @@
 """An adapter whose lock is a file, for the tests of `compare --lock`: `file_lock.py DIRECTORY BEHAVIOUR [LEASE_MS]`.
 
 Each process leaves its id in DIRECTORY. A behaviour other than `correct` begins with the first name that
-two owners ask for, so it spares the warm-up.
+two owners ask for, so it spares the warm-up. With `needs-first-node`, every acquire waits for a response from the
+first Redis, without a timeout.
 """
 
 import fcntl
 import json
 import os
+import socket
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Lock
+from urllib.parse import urlsplit
 
 directory, behaviour = Path(sys.argv[1]), sys.argv[2]
 lease_ms = int(sys.argv[3]) if len(sys.argv) > 3 else 20_000
@@ -41,7 +44,19 @@ def enter(name, owner):
         return is_shared
 
 
+def first_node_responds():
+    url = urlsplit(hello["servers"][0])
+    try:
+        with socket.create_connection((url.hostname, url.port)) as connection:
+            connection.sendall(b"PING\r\n")
+            return connection.recv(16).startswith(b"+PONG")
+    except OSError:
+        return False
+
+
 def acquire(request):
+    if behaviour == "needs-first-node" and not first_node_responds():
+        return {"error": "the first node is unreachable"}
     is_shared = enter(request["name"], request["owner"])
     fault = behaviour if is_shared else "correct"
     if fault == "dies":
@@ -73,6 +88,8 @@ def handle(request):
 
 
 hello = json.loads(sys.stdin.readline())
+if hello.get("fixed_lease"):
+    lease_ms = hello["lease_ms"]
 library = {"name": "<b>file</b>", "version": "=1+1", "capabilities": {"owners": True}}
 send(json.dumps({"id": hello["id"], "protocol": 1, "lease_ms": lease_ms if hello["defaults"] else None, **library}))
 threads = ThreadPoolExecutor(32)

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use flashlock_platform::print_notice;
 use flashlock_trial::definition::{Purpose, Trial, Workload};
-use flashlock_trial::metrics::{self, outage, steady};
+use flashlock_trial::metrics::{self, lock_faults, outage, steady};
 
 use super::baseline::{counterpart, has_other_clients, has_other_rate};
 use crate::run::{Row, Run, TYPICAL_LOAD_PERCENT};
@@ -195,6 +195,10 @@ impl Limit {
             }
             Workload::Steady => steady::METRICS.iter().any(|it| it.name == self.metric),
             Workload::Crash => self.metric == outage::OUTAGE,
+            Workload::HolderPause => false,
+            Workload::NodeLoss | Workload::NodeFreeze => {
+                lock_faults::measures(&trial.workload, self.metric)
+            }
             Workload::Slice
             | Workload::LongSlice
             | Workload::SaturationStep

@@ -39,6 +39,9 @@ impl Row {
             Workload::Ramp => text!("row-ramp", row = label),
             Workload::Steady => text!("row-steady", row = label),
             Workload::Crash => text!("row-crash", row = label),
+            Workload::HolderPause => text!("row-holder-paused", row = label),
+            Workload::NodeLoss => text!("row-node-killed", row = label),
+            Workload::NodeFreeze => text!("row-node-frozen", row = label),
             Workload::Expiry { .. } => text!("row-unpaid", row = label),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut

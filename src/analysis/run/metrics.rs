@@ -6,7 +6,7 @@ use flashlock_document::Value;
 use flashlock_trial::definition::{Trial, Workload};
 use flashlock_trial::history::History;
 use flashlock_trial::metric;
-use flashlock_trial::metrics::{self, Metric, Part, outage, refusal, slice, steady};
+use flashlock_trial::metrics::{self, Metric, Part, lock_faults, outage, refusal, slice, steady};
 use flashlock_trial::stats;
 
 /// The name of the metric for orders per second under closed-loop load.
@@ -15,7 +15,15 @@ pub const THROUGHPUT: &str = metric::SELLING_RATE_PER_S;
 pub(crate) const ACCEPTANCE: &str = metric::ACCEPTED_PER_S;
 
 /// The quantiles that are taken over the buyers of all blocks together.
-const POOLED: [&str; 3] = [steady::P50, steady::P99, slice::LONGEST_WAIT];
+const POOLED: &[&str] = &[
+    steady::P50,
+    steady::P99,
+    slice::LONGEST_WAIT,
+    lock_faults::OUTAGE_MIN,
+    lock_faults::OUTAGE_MAX,
+    lock_faults::LAST_FAILURE,
+    lock_faults::SERVED_WITHOUT_RECOVERY,
+];
 
 /// The measurements of one metric, by block.
 pub(super) type Samples = BTreeMap<u16, f64>;
@@ -85,6 +93,10 @@ fn is_meaningful(metric: &Metric, trial: &Trial) -> bool {
     match trial.workload {
         Workload::Steady => return steady::measures(metric),
         Workload::Crash => return metric.name == outage::OUTAGE,
+        Workload::HolderPause | Workload::NodeLoss | Workload::NodeFreeze => {
+            return lock_faults::measures(&trial.workload, metric.name);
+        }
+        _ if lock_faults::METRICS.iter().any(|it| it.name == metric.name) => return false,
         _ => {}
     }
     // The buyers' time at the checkout would determine the throughput.

@@ -39,6 +39,10 @@ struct Report {
     latency: Vec<StoredRow>,
     #[serde(default)]
     crashes: Vec<StoredRow>,
+    #[serde(default)]
+    pauses: Vec<StoredRow>,
+    #[serde(default)]
+    failovers: Vec<StoredRow>,
 }
 
 #[derive(Deserialize)]
@@ -106,6 +110,8 @@ fn restore(report: Report, omitted: Verdict) -> io::Result<Run> {
         report.locks,
         report.latency,
         report.crashes,
+        report.pauses,
+        report.failovers,
         report.curves,
         report.faults,
     ];

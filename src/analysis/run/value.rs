@@ -22,7 +22,7 @@ pub(super) fn mean_of(samples: &[f64]) -> Option<Value> {
 /// Returns a quantile of the samples of all blocks, or `None` if a block has not measured it.
 ///
 /// The interval is that of *sectioning*: its width comes from the spread of the blocks' own
-/// quantiles, which allows for the correlation of neighbouring samples. A maximum has none.
+/// quantiles, which allows for the correlation of neighbouring samples. A minimum or a maximum has none.
 pub(super) fn pool(parts: Vec<Part>) -> Option<Value> {
     let mut all = Vec::new();
     let mut per_block = Vec::new();
@@ -38,7 +38,7 @@ pub(super) fn pool(parts: Vec<Part>) -> Option<Value> {
     let q = quantile.filter(|_| !all.is_empty())?;
     let value = stats::quantile(all, q);
     let scale = value / stats::mean(&per_block);
-    let interval = stats::interval(&per_block).filter(|_| q < 1.0);
+    let interval = stats::interval(&per_block).filter(|_| 0.0 < q && q < 1.0);
     Some(Value {
         value,
         interval: interval.map(|ends| ends.map(|end| end * scale)),

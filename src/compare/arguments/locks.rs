@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn a_replicated_redis_has_sentinels() {
-        let plan = try_plan("--lock a redis x --lock b redlock x --replicated").unwrap();
+        let plan =
+            try_plan("--lock a redis x --lock b redlock x --replicated --lease-ms 5000").unwrap();
         let backends = Vec::from_iter(plan.locks.iter().map(|lock| lock.backend));
         assert_eq!(backends, [Backend::RedisSentinel, Backend::Redlock]);
     }

@@ -7,7 +7,7 @@ use flashlock_service::domain::strategy::{Server, StrategyKind};
 use flashlock_trial::definition::{CROSS_ZONE_RTT_MS, Design, Parameter};
 use flashlock_trial::stats::RANKED_BLOCKS_MIN;
 
-use super::can_run_ordinary;
+use super::{can_run_ordinary, locks};
 
 /// The strategies of the quick profile. The first is also the A/A run, which its short slices make cheap.
 const QUICK_STRATEGIES: [StrategyKind; 7] = [
@@ -30,6 +30,9 @@ const SELECTED_BLOCKS_MAX: u16 = 10;
 /// Fills in what the options of a run without requirements leave open.
 pub(super) fn apply(plan: &mut Plan) {
     choose_delay(plan);
+    if plan.conditions.replicated {
+        locks::replicate(&mut plan.locks);
+    }
     if !plan.named.strategies {
         choose_strategies(plan);
     }

@@ -3,7 +3,7 @@
 use flashlock_analysis::plan::Plan;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_lab::server::DatabaseKind;
-use flashlock_trial::definition::{Deduction, Parameter};
+use flashlock_trial::definition::{CONTROL, Deduction, Parameter};
 
 use super::can_run_ordinary;
 
@@ -91,5 +91,8 @@ fn validate_locks(plan: &Plan) -> Result<(), &'static str> {
 fn has_other_locks(plan: &Plan) -> bool {
     let mut deductions = plan.ordinary.iter().map(|design| design.deduction);
     deductions.any(|deduction| deduction == Deduction::RedisLock)
-        || plan.subjects().iter().any(|strategy| strategy.has_lock())
+        || plan
+            .subjects()
+            .iter()
+            .any(|it| *it != CONTROL && it.has_lock())
 }

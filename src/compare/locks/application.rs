@@ -1,20 +1,25 @@
 //! The processes of one row in the table of locks, each with its own adapter.
 
-use std::slice::from_ref;
+use std::io;
+use std::slice::{SliceIndex, from_ref};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flashlock_analysis::plan::{NamedLock, Plan};
-use flashlock_lab::LabError;
 use flashlock_lab::adapter::Launch;
-use flashlock_lab::adapter::protocol::{Hello, VERSION};
-use flashlock_trial::definition::Trial;
+use flashlock_lab::adapter::protocol::{Backend, Hello, VERSION};
+use flashlock_lab::{LabError, Node};
+use flashlock_trial::cluster::Cluster;
+use flashlock_trial::definition::{Subject, Trial};
 use flashlock_trial::journal::Answer;
-use flashlock_trial::ordinary::{LibraryReports, LibrarySetup};
+use flashlock_trial::ordinary::{LibraryReports, LibrarySetup, OpenHold};
 use flashlock_trial::record::Record;
 use flashlock_trial::run_directory::{LibraryFacts, add_to_environment};
+use flashlock_trial::services::Services;
 use flashlock_trial::suspension::repeat_if_suspended;
-use flashlock_trial::testbed::collect_lock_events;
+use flashlock_trial::testbed::{Testbed, collect_lock_events};
 use flashlock_trial::topology::Service;
+use futures::future::try_join_all;
 use tokio::time::sleep;
 
 use super::servers::{LockServers, Reachable};
@@ -26,6 +31,17 @@ const REQUESTED_LEASE_MS: u64 = 8000;
 /// The service's own pool only serves payments, cancellations and pages here.
 const SERVICE_CONNECTIONS: &str = "2";
 const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const SETUP_VARIABLE: &str = "FLASHLOCK_ORDINARY_LOCK";
+
+/// The process that a fault pauses or kills, and the one that then sells.
+pub(super) const VICTIM: usize = 1;
+pub(super) const SURVIVOR: usize = 0;
+/// A sale gets two leases and this time to resume, but at most [`OUTAGE_MAX`].
+const OUTAGE_MARGIN: Duration = Duration::from_secs(60);
+pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(300);
+/// The time for everything in a fault's trial but the outage, including the wait for the other rows.
+pub(super) const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Application {
     /// The row's sell-out trial.
@@ -84,22 +100,29 @@ impl Application {
 
         let reports = LibraryReports(lab.dir.join(format!("lock-{}", lock.label)));
         std::fs::create_dir(&reports.0)?;
-        let setup = LibrarySetup {
+        let mut setup = LibrarySetup {
             launch: launch(plan, lock, addresses)?,
             warm_up,
             reports: reports.clone(),
         };
-        let setup = serde_json::to_string(&setup).map_err(LabError::other)?;
-        service.env.push(("FLASHLOCK_ORDINARY_LOCK", setup));
+        let to_json = |setup: &LibrarySetup| serde_json::to_string(setup).map_err(LabError::other);
+        service.env.push((SETUP_VARIABLE, to_json(&setup)?));
 
         let started = site.deployment.beside(service, None).await;
-        let mut deployment = started.map_err(|it| reports.failure().map_or(it, LabError::other))?;
+        let mut deployment = started.map_err(|error| start_error(error, &reports, lock.backend))?;
+
+        // Only faults follow a restart, and their outages do not depend on a warm adapter.
+        setup.warm_up = Duration::ZERO;
+        for node in &deployment.testbed.processes {
+            node.process.set_env(SETUP_VARIABLE, &to_json(&setup)?);
+        }
 
         let library = reports.library()?;
         let requested_lease_ms = plan.lease_ms.unwrap_or(REQUESTED_LEASE_MS);
         let facts = LibraryFacts {
             lease_ms: library.lease_ms.unwrap_or(requested_lease_ms),
             is_default_lease: library.lease_ms.is_some() && plan.lease_ms.is_none(),
+            is_renewed: Some(library.capabilities.renewal),
             name: library.name,
             version: library.version,
             settings: library.settings,
@@ -161,12 +184,81 @@ impl Application {
         Ok(record)
     }
 
+    pub(super) fn backend(&self) -> Option<Backend> {
+        match self.row.subject {
+            Subject::Library { backend, .. } => Some(backend),
+            Subject::Strategy(_) | Subject::Variant(..) | Subject::Ordinary(_) => None,
+        }
+    }
+
+    /// Returns the library's server, if that can lose a node.
+    pub(super) fn cluster(&self) -> Option<Cluster<'_>> {
+        let nodes = self.deployment.testbed.servers.nodes.last()?;
+        self.backend()?.fails_over().then_some(Cluster(nodes))
+    }
+
+    /// Returns a client for one of the processes.
+    pub(super) fn client_of(&self, process: usize) -> Services {
+        let testbed = &self.deployment.testbed;
+        let process = &testbed.processes[process];
+        testbed.services.through(from_ref(process))
+    }
+
+    /// Returns the time within which a sale must resume after a fault.
+    pub(super) fn outage_max(&self) -> Duration {
+        (2 * self.lease.min(OUTAGE_MAX) + OUTAGE_MARGIN).min(OUTAGE_MAX)
+    }
+
+    /// Returns the testbed for the trial of a fault.
+    pub(super) fn prepare_fault(&self) -> Result<Testbed, LabError> {
+        if let Some(reports) = &self.reports {
+            reports.begin_fault()?;
+        }
+        Ok(self.deployment.testbed.clone())
+    }
+
+    pub(super) fn open_hold(&self) -> io::Result<Option<OpenHold>> {
+        let reports = self.reports.as_ref();
+        reports.map_or(Ok(None), LibraryReports::open_hold)
+    }
+
+    /// Replaces `processes` and their adapters, if the row has a library.
+    pub(super) async fn restart(
+        &mut self,
+        processes: impl SliceIndex<[Arc<Node>], Output = [Arc<Node>]>,
+    ) -> Result<(), LabError> {
+        if self.reports.is_none() {
+            return Ok(());
+        }
+        let nodes = &self.deployment.testbed.processes[processes];
+        let restarts = try_join_all(nodes.iter().map(|node| node.restart()));
+        self.unless_failed(restarts).await?;
+
+        // The old client would find its closed connections one request at a time.
+        let testbed = &mut self.deployment.testbed;
+        let services = Services::of(testbed.processes.clone())?;
+        testbed.services = services.with_limits(testbed.topology.limits);
+        Ok(())
+    }
+
     /// Copies the trial's holds into its journal.
     pub(super) fn add_holds(&self, record: &Record) -> Result<(), LabError> {
         match &self.reports {
             Some(reports) => collect_lock_events(&reports.holds(), record),
             None => Ok(()),
         }
+    }
+}
+
+/// Prefers the adapter's own failure to the `error` with which its process has ended.
+fn start_error(error: LabError, reports: &LibraryReports, backend: Backend) -> LabError {
+    match reports.failure() {
+        Some(reason) if backend == Backend::RedisSentinel => LabError::other(format!(
+            "{reason}\nIts backend is redis-sentinel, as that of every lock on Redis is with --replicated. \
+             The adapter must ask those sentinels for the master \"flashlock\"."
+        )),
+        Some(reason) => LabError::other(reason),
+        None => error,
     }
 }
 

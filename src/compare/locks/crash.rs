@@ -5,42 +5,30 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::slice::from_ref;
-use std::time::Duration;
 
 use flashlock_lab::LabError;
-use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_service::strategy::locked::journal::LockJournal;
 use flashlock_trial::driver::{Backoff, GiveUp, Retry};
-use flashlock_trial::final_state::driver_url;
-use flashlock_trial::journal::{Answer, Event, EventKind, LockStep, Step};
+use flashlock_trial::journal::{Answer, EventKind, Step};
 use flashlock_trial::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
+use flashlock_trial::ordinary::OpenHold;
 use flashlock_trial::record::Record;
-use flashlock_trial::services::{Purchase, Services, sku_name};
-use flashlock_trial::testbed::{Testbed, blocked_transactions, lock_events};
+use flashlock_trial::services::Purchase;
+use flashlock_trial::testbed::{Testbed, blocked_transactions};
 use futures::future::join;
-use sqlx::any::AnyPoolOptions;
-use sqlx::{AnyPool, AssertSqlSafe};
+use sqlx::AnyPool;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::application::Application;
+use super::application::{Application, POLL_INTERVAL, SETUP_TIMEOUT, SURVIVOR, VICTIM};
+use super::stock_row::{self, BLOCK_TIME_MAX, StockRow};
 
-/// The victim's update must block within this time, because it gives up after three seconds.
-const BLOCK_WAIT: Duration = Duration::from_secs(2);
 const ATTEMPTS_MAX: usize = 5;
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The survivor's buyer gives up after two leases and this time, or after [`OUTAGE_MAX`].
-const OUTAGE_MARGIN: Duration = Duration::from_secs(30);
-const OUTAGE_MAX: Duration = Duration::from_secs(300);
-/// The time for everything but the outage, including the turns of the other rows.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 struct Crash<'a> {
     application: &'a Application,
     /// The database counts the blocked transactions of all rows, so only one row blocks at a time.
     turn: &'a Mutex<()>,
-    outage_max: Duration,
 }
 
 /// Runs the crash of one row, and writes its journal to `file`.
@@ -52,25 +40,20 @@ pub(super) async fn run(
     let Some(trial) = application.row.crash() else {
         return Ok(());
     };
-    let outage_max = (2 * application.lease.min(OUTAGE_MAX) + OUTAGE_MARGIN).min(OUTAGE_MAX);
     let scenario = Scenario {
         trial,
         prediction: None,
         attempts_max: 1,
-        timeout: outage_max + SETUP_TIMEOUT,
+        timeout: application.outage_max() + SETUP_TIMEOUT,
         file,
     };
-    let mut crash = Crash {
-        application,
-        turn,
-        outage_max,
-    };
+    let mut crash = Crash { application, turn };
     scenario.run(&mut crash).await.map(drop)
 }
 
 impl Experiment for Crash<'_> {
     async fn prepare(&mut self) -> Result<Testbed, LabError> {
-        Ok(self.testbed().clone())
+        self.application.prepare_fault()
     }
 
     async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
@@ -90,27 +73,18 @@ impl Crash<'_> {
         &self.application.deployment.testbed
     }
 
-    fn client_of(&self, process: usize) -> Services {
-        let testbed = self.testbed();
-        (testbed.services).through(from_ref(&testbed.processes[process]))
-    }
-
     /// Kills the second process during a purchase. Returns that buyer, and the change of the process.
     async fn kill_holder(&self, record: &Record) -> Result<(String, Observation), LabError> {
         let _turn = self.turn.lock().await;
-        let victim = self.client_of(1);
+        let victim = self.application.client_of(VICTIM);
         let sale = record.sale();
-        (self.client_of(0).buy(&sale, 0, "first")).await;
+        let survivor = self.application.client_of(SURVIVOR);
+        survivor.buy(&sale, 0, "first").await;
         victim.buy(&sale, 0, "second").await;
 
-        let url = driver_url(&self.testbed().servers.database_url())?;
-        let pool = AnyPoolOptions::new().max_connections(2).connect(&url).await;
-        let pool = pool.map_err(LabError::other)?;
+        let pool = stock_row::connect(self.testbed()).await?;
         for attempt in 0..ATTEMPTS_MAX {
-            let mut blocker = pool.begin().await.map_err(LabError::other)?;
-            let locking = sqlx::raw_sql(AssertSqlSafe(lock_stock(record)));
-            (locking.execute(&mut *blocker).await).map_err(LabError::other)?;
-
+            let blocker = stock_row::lock(&pool, [&StockRow::of(record)]).await?;
             let user = format!("holder{attempt}");
             let strike = async {
                 let observation = self.kill_once_blocked(record, &pool).await;
@@ -135,18 +109,18 @@ impl Crash<'_> {
         pool: &AnyPool,
     ) -> Result<Option<Observation>, LabError> {
         let is_postgres = self.testbed().servers.nodes[0][0].is_postgres();
-        let deadline = Instant::now() + BLOCK_WAIT;
+        let deadline = Instant::now() + BLOCK_TIME_MAX;
         loop {
             let waiting = blocked_transactions(pool, is_postgres).await?;
             if Instant::now() > deadline {
                 return Ok(None);
             }
             if waiting > 0 {
-                let victim = &self.testbed().processes[1];
+                let victim = &self.testbed().processes[VICTIM];
                 let before = victim.describe_state();
                 record.journal.add(HARNESS, EventKind::Struck);
                 victim.process.kill();
-                self.end_hold(record)?;
+                self.end_hold()?;
 
                 let mut observation = Observation::new(&before, &victim.describe_state());
                 observation.effect = Some(Effect {
@@ -160,31 +134,21 @@ impl Crash<'_> {
     }
 
     /// Records that the victim's hold has ended with its process. Fails if it had none.
-    fn end_hold(&self, record: &Record) -> Result<(), LabError> {
+    fn end_hold(&self) -> Result<(), LabError> {
         let Some(reports) = &self.application.reports else {
             return Ok(());
         };
-        match lock_events(&reports.holds(), record)?.pop() {
-            Some(Event(
-                _,
-                _,
-                EventKind::Lock(LockStep {
-                    name,
-                    owner,
-                    step: Step::Granted { .. },
-                }),
-            )) => {
-                LockJournal::open(&reports.holds())?.write(name, owner, Step::Lost);
-                Ok(())
-            }
-            _ => Err(LabError::other("the killed process did not hold the lock")),
-        }
+        let hold = reports.open_hold()?;
+        let OpenHold { name, owner, .. } =
+            hold.ok_or(LabError::other("the killed process did not hold the lock"))?;
+        LockJournal::open(&reports.holds())?.write(name, owner, Step::Lost);
+        Ok(())
     }
 
     /// Retries the victim's buyer on the first process, and then buys the rest of the stock there.
     async fn sell_out(&self, record: &Record, holder: String) {
-        let survivor = self.client_of(0);
-        let deadline = Instant::now() + self.outage_max;
+        let survivor = self.application.client_of(SURVIVOR);
+        let deadline = Instant::now() + self.application.outage_max();
         let retry = Retry {
             backoff: Backoff::Fixed(POLL_INTERVAL),
             give_up: GiveUp::AfterResponse(deadline),
@@ -199,14 +163,4 @@ impl Crash<'_> {
             }
         }
     }
-}
-
-fn lock_stock(record: &Record) -> String {
-    let table = match record.trial.strategy() {
-        StrategyKind::DbBuckets => "stock_bucket",
-        _ => "activity_sku",
-    };
-    let activity = record.activity;
-    let sku = sku_name(0);
-    format!("SELECT 1 FROM {table} WHERE activity_id = '{activity}' AND sku = '{sku}' FOR UPDATE")
 }

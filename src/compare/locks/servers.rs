@@ -8,7 +8,7 @@ use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::redis::REDIS;
 use flashlock_lab::{Lab, LabError, Node};
 use flashlock_trial::testbed::Servers;
-use flashlock_trial::topology::{Layout, Server, Topology};
+use flashlock_trial::topology::{Server, Topology};
 
 /// ZooKeeper's default. It allows sessions of 40 s, whereas the lab's usual tick ends them at 10 s.
 const ZOOKEEPER_TICK: &str = "tickTime=2000";
@@ -77,16 +77,12 @@ async fn start(
 /// `--replicated`.
 fn server(plan: &Plan, backend: Backend) -> Server {
     let kind = backend.kind();
-    let replicas = match backend {
-        // The nodes of this set name each other by addresses that have the delay.
-        Backend::RedisSentinel => REDIS.replica_set(),
-        _ if backend.has_sessions() && plan.conditions.replicated => kind.replica_set(),
-        _ => None,
-    };
-    let mut server = Server {
-        layout: replicas.map_or(Layout::Nodes(kind), Layout::Replicated),
-        env: Vec::new(),
-    };
+    let has_sentinels = backend == Backend::RedisSentinel;
+    // The nodes of a replicated Redis name each other by addresses that have the delay.
+    let mut server = Server::new(if has_sentinels { &REDIS } else { kind });
+    if has_sentinels || (backend.has_sessions() && plan.conditions.replicated) {
+        server.replicate();
+    }
     if backend == Backend::Zookeeper {
         server.add_options(ZOOKEEPER_TICK);
     }

@@ -13,6 +13,8 @@ const LONG_SLICE_MS: u64 = 3000;
 /// The longest warm-up of one adapter. A run with too few blocks for a ranking takes the brief one.
 const WARM_UP: Duration = Duration::from_secs(12);
 const BRIEF_WARM_UP: Duration = Duration::from_secs(1);
+/// The repetitions of each failure of a node, unless the run has fewer blocks.
+const FAILOVERS: u16 = 3;
 
 /// The rows of the table of locks, and how to make the slices of those that have not failed.
 pub(crate) struct LockTable {
@@ -21,6 +23,8 @@ pub(crate) struct LockTable {
     /// The time for which an adapter may lock separate names before its first trial.
     pub warm_up: Duration,
     pub blocks: u16,
+    /// How often a node of each lock server is killed, and how often one is frozen.
+    pub failovers: u16,
     /// Whether the first library is the A/A run, because the run has no strategy to repeat.
     repeats_first: bool,
     seed: u64,
@@ -58,6 +62,11 @@ impl Planner {
             rows: self.lock_rows(),
             warm_up: if is_ranked { WARM_UP } else { BRIEF_WARM_UP },
             blocks,
+            failovers: if plan.conditions.replicated {
+                blocks.min(FAILOVERS)
+            } else {
+                0
+            },
             repeats_first: plan.subjects() == [StrategyKind::NoLock],
             seed: plan.seed,
         }

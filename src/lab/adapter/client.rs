@@ -264,17 +264,31 @@ impl Pending {
 
     /// Waits for the reply. The timeout starts now, so it excludes a pause that came before.
     pub async fn reply<T: DeserializeOwned>(self) -> Result<T, AdapterError> {
+        self.reply_or_wait(|| false).await
+    }
+
+    /// Like [`Self::reply`], but starts the timeout again if `may_block` returns true at its end.
+    pub async fn reply_or_wait<T: DeserializeOwned>(
+        self,
+        may_block: impl Fn() -> bool,
+    ) -> Result<T, AdapterError> {
         let Self {
             operation,
             limit,
             shared,
             ..
         } = self;
+        let silence = async {
+            sleep(limit).await;
+            while may_block() {
+                sleep(limit).await;
+            }
+        };
         let reply = tokio::select! {
             biased;
             error = shared.failed() => return Err(error),
             Ok(reply) = self.reply => reply,
-            () = sleep(limit) => return Err(shared.error(Problem::Silent { operation, limit })),
+            () = silence => return Err(shared.error(Problem::Silent { operation, limit })),
         };
 
         let message = match &reply["error"] {

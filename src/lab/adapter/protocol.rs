@@ -35,6 +35,12 @@ impl Backend {
         )
     }
 
+    /// Returns whether a replicated comparison fails a node of these servers. It cannot tell which master of
+    /// a Redis Cluster has a library's lock, and nothing promotes the replica of a pair.
+    pub fn fails_over(self) -> bool {
+        matches!(self, Self::RedisSentinel | Self::Redlock) || self.has_sessions()
+    }
+
     pub fn is_redis(self) -> bool {
         matches!(self, Self::Redis | Self::Redlock) || self.has_replicas()
     }

@@ -5,9 +5,8 @@ use std::collections::{HashMap, HashSet};
 use flashlock_document::text::{Text, text};
 
 use super::{Verdict, Violations};
-use crate::definition::Workload;
 use crate::history::History;
-use crate::holds::{Hold, holds_by_lock, overtaking};
+use crate::holds::{Hold, holds_by_lock, overlaps, overtaking};
 use crate::journal::{Event, EventKind, LockStep, Step};
 
 /// The allowance for scheduling delays on a busy machine.
@@ -20,10 +19,9 @@ struct AcquireCall<'a> {
     deadline: u64,
 }
 
-/// Returns whether `hold` has outlasted its lease without any fault. In a crash, the harness itself stalls
-/// the holder.
+/// Returns whether `hold` has outlasted its lease without any fault.
 fn is_late_without_fault(history: &History, hold: &Hold) -> bool {
-    hold.is_late && history.trial.workload != Workload::Crash
+    hold.is_late && !history.trial.workload.stalls_holder()
 }
 
 /// Describes the holds that have outlasted their lease without any fault, if there are some. The journal
@@ -37,28 +35,22 @@ pub(super) fn late_holds(history: &History) -> Option<Text> {
 }
 
 /// L1: a library grants no lock that another owner holds, unless a fault has stalled that owner past its lease.
+///
+/// It does not apply during a failover. A lock that the server then loses is a limit of that server, which a
+/// metric reports.
 pub(super) fn overlapping_holds(history: &History) -> Result<Violations, Verdict> {
     let locks = holds_by_lock(history);
-    if locks.is_empty() {
+    if locks.is_empty() || history.trial.workload.fails_node() {
         return Err(Verdict::NotTried);
     }
 
-    let mut count = 0;
-    let mut times = HashSet::new();
-    for holds in locks {
-        // Of the earlier holds, this is the one that ends last.
-        let mut holder: Option<Hold> = None;
-        for hold in holds {
-            if let Some(holder) = holder.filter(|it| hold.granted < it.ended) {
-                count += 1;
-                times.extend([holder.granted, hold.granted, holder.ended]);
-            }
-            let is_excused = hold.is_late && !is_late_without_fault(history, &hold);
-            if !is_excused && holder.is_none_or(|it| it.ended < hold.ended) {
-                holder = Some(hold);
-            }
-        }
-    }
+    let excludes = |hold: &Hold| !hold.is_late || is_late_without_fault(history, hold);
+    let pairs = Vec::from_iter(locks.iter().flat_map(|holds| overlaps(holds, excludes)));
+    let count = pairs.len() as i64;
+    let times = pairs
+        .iter()
+        .flat_map(|[holder, hold]| [holder.granted, hold.granted, holder.ended])
+        .collect();
     let mut clauses = vec![text!("finding-overlapping-holds", count = count)];
     clauses.extend(late_holds(history));
     Ok(Violations {
@@ -78,10 +70,11 @@ fn lock_events_at(history: &History, times: &HashSet<u64>) -> Vec<usize> {
         .collect()
 }
 
-/// L3: fencing tokens increase from one holder to the next.
+/// L3: fencing tokens increase from one holder to the next. Like L1, it does not apply during a failover.
 pub(super) fn non_monotonic_tokens(history: &History) -> Result<Violations, Verdict> {
     let locks = holds_by_lock(history);
-    if locks.iter().flatten().all(|hold| hold.token.is_none()) {
+    let has_tokens = locks.iter().flatten().any(|hold| hold.token.is_some());
+    if !has_tokens || history.trial.workload.fails_node() {
         return Err(Verdict::NotTried);
     }
 

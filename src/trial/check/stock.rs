@@ -122,8 +122,9 @@ pub(super) fn false_sold_out(history: &History) -> Result<Violations, Verdict> {
         });
     }
 
-    // A timed trial never sells out, and with several SKUs one can sell out before the others.
-    if history.trial.load.lasts_ms.is_some() || history.trial.load.skus > 1 {
+    // A timed trial and a failover never sell out, and with several SKUs one can sell out before the others.
+    let trial = history.trial;
+    if trial.load.lasts_ms.is_some() || trial.workload.fails_node() || trial.load.skus > 1 {
         return Err(Verdict::NotTried);
     }
 

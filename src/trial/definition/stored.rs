@@ -12,6 +12,9 @@ use super::{
 
 // The values of `load_percent` that mark a workload, and are not shares of a capacity.
 const SATURATION_MARK: u8 = 100;
+const NODE_FREEZE_MARK: u8 = 248;
+const NODE_LOSS_MARK: u8 = 249;
+const HOLDER_PAUSE_MARK: u8 = 250;
 const CRASH_MARK: u8 = 251;
 const STEADY_MARK: u8 = 252;
 const LONG_SLICE_MARK: u8 = 253;
@@ -209,6 +212,9 @@ impl StoredTrial {
             Workload::LongSlice => self.load_percent = Some(LONG_SLICE_MARK),
             Workload::Steady => self.load_percent = Some(STEADY_MARK),
             Workload::Crash => self.load_percent = Some(CRASH_MARK),
+            Workload::HolderPause => self.load_percent = Some(HOLDER_PAUSE_MARK),
+            Workload::NodeLoss => self.load_percent = Some(NODE_LOSS_MARK),
+            Workload::NodeFreeze => self.load_percent = Some(NODE_FREEZE_MARK),
             Workload::Latency { percent } => self.load_percent = Some(percent),
             Workload::Sale(Purpose::Spike) => self.load_percent = Some(SPIKE_MARK),
             Workload::Sale(Purpose::MapCheck) => self.load_percent = Some(MAP_CHECK_MARK),
@@ -223,14 +229,18 @@ impl StoredTrial {
             Workload::Fault(description.clone())
         } else if self.lasts_ms.is_some() {
             self.timed_workload()
-        } else if self.load_percent == Some(CRASH_MARK) {
-            Workload::Crash
         } else if self.is_whole_flow {
             Workload::WholeFlow
         } else if let Some(pay_window_s) = self.pay_window_s {
             Workload::Expiry { pay_window_s }
         } else {
-            Workload::SellOut
+            match self.load_percent {
+                Some(CRASH_MARK) => Workload::Crash,
+                Some(HOLDER_PAUSE_MARK) => Workload::HolderPause,
+                Some(NODE_LOSS_MARK) => Workload::NodeLoss,
+                Some(NODE_FREEZE_MARK) => Workload::NodeFreeze,
+                _ => Workload::SellOut,
+            }
         }
     }
 
@@ -291,6 +301,15 @@ mod tests {
                 Workload::Ramp,
             ),
             (json!({"load_percent": 251}), Workload::Crash),
+            (json!({"load_percent": 250}), Workload::HolderPause),
+            (
+                json!({"load_percent": 249, "rate": 10.0}),
+                Workload::NodeLoss,
+            ),
+            (
+                json!({"load_percent": 248, "rate": 10.0}),
+                Workload::NodeFreeze,
+            ),
             (json!({"is_whole_flow": true}), Workload::WholeFlow),
             (
                 json!({"pay_window_s": 2}),

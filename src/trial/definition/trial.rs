@@ -145,6 +145,9 @@ impl Trial {
             Workload::Ramp => ", stairs".to_string(),
             Workload::Steady => ", steady".to_string(),
             Workload::Crash => ", crash".to_string(),
+            Workload::HolderPause => ", holder paused".to_string(),
+            Workload::NodeLoss => ", node killed".to_string(),
+            Workload::NodeFreeze => ", node frozen".to_string(),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut
             | Workload::Slice

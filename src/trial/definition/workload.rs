@@ -39,6 +39,12 @@ pub enum Workload {
     Steady,
     /// A process is killed inside its transaction, and another sells the rest.
     Crash,
+    /// The holder of a library's lock pauses before its write, past its lease.
+    HolderPause,
+    /// The master or leader of a library's server is killed while the lock is held.
+    NodeLoss,
+    /// That node freezes instead.
+    NodeFreeze,
     /// A fixed number of buyers compete for a limited stock in an open loop.
     Sale(Purpose),
     /// A sell-out with rate limits, payments and event delivery.
@@ -85,7 +91,17 @@ impl Workload {
     pub fn is_load_test(&self) -> bool {
         matches!(
             self,
-            Self::SaturationStep | Self::Ramp | Self::Latency { .. } | Self::Steady | Self::Crash
+            Self::SaturationStep | Self::Ramp | Self::Latency { .. } | Self::Steady
         ) || self.checks_model()
+            || self.stalls_holder()
+    }
+
+    pub fn fails_node(&self) -> bool {
+        matches!(self, Self::NodeLoss | Self::NodeFreeze)
+    }
+
+    /// Returns whether the trial keeps a buyer inside its critical section, in order to inject a fault.
+    pub fn stalls_holder(&self) -> bool {
+        matches!(self, Self::Crash | Self::HolderPause) || self.fails_node()
     }
 }

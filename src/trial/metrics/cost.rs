@@ -25,11 +25,13 @@ pub const COST: &[Metric] = &[
     row(metric::DATABASE_CPU_US, "Database CPU (µs)", |history| {
         per_order(history, DATABASES, "cpu_us")
     }),
-    row("lock_server_cpu_us", "Lock server CPU (µs)", |history| {
-        per_order(history, &lock_servers(), "cpu_us")
-    }),
     row(
-        "lock_server_commands",
+        metric::LOCK_SERVER_CPU_US,
+        "Lock server CPU (µs)",
+        |history| per_order(history, &lock_servers(), "cpu_us"),
+    ),
+    row(
+        metric::LOCK_SERVER_COMMANDS,
         "Lock server commands",
         lock_server_commands,
     ),

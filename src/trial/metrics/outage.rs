@@ -34,6 +34,7 @@ impl Failure {
     pub fn of(trial: &Trial) -> Self {
         match trial.fault().and_then(|it| it.split(' ').next()) {
             Some(PROCESS_FREEZE_NAME | NODE_FREEZE_NAME) => Self::Frozen,
+            _ if trial.workload == Workload::NodeFreeze => Self::Frozen,
             _ => Self::Killed,
         }
     }

@@ -9,7 +9,7 @@ use flashlock_service::domain::strategy::StrategyKind;
 use tokio::time::Instant;
 
 use super::transaction::{Outcome, Transaction};
-use super::{Booked, Purchase};
+use super::{Booked, PAUSED_BUYER, Purchase};
 use crate::definition::Deduction;
 
 const TAKE_UNIT: &str = "UPDATE activity_sku SET available = available - 1, version = version + 1 \
@@ -127,6 +127,12 @@ impl Purchase<'_> {
     async fn under_lock(&self) -> Booked {
         let mut tx = self.begin().await?;
         let is_in_stock = matches!(tx.read(READ_STOCK).await?, Some([(1..), _]));
+        if let Some(library) = &self.shop.library
+            && self.order.user.as_ref() == PAUSED_BUYER
+        {
+            tx.lift_idle_timeout().await?;
+            library.await_pause().await?;
+        }
         if !is_in_stock || !tx.update(TAKE_UNIT, &[]).await? {
             return tx.finish(Outcome::SoldOut).await;
         }

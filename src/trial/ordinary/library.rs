@@ -3,26 +3,27 @@
 //! A fixed set of owners stands for an application's request threads. Each buyer takes one, and
 //! then waits inside the library, which therefore sees the contention that it would in a shop.
 
+mod reports;
+
 use std::collections::VecDeque;
 use std::error::Error;
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flashlock_lab::adapter::protocol::{Acquired, Done, Library, Operation};
-use flashlock_lab::adapter::{Adapter, AdapterError, Launch, Problem};
+use flashlock_lab::adapter::protocol::{Acquired, Done, Operation};
+use flashlock_lab::adapter::{Adapter, AdapterError, Launch, Pending, Problem};
 use flashlock_platform::clock::now;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::locked::journal::LockJournal;
 use flashlock_service::strategy::locked::record::Step;
 use futures::future::{LocalBoxFuture, try_join_all};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use uuid::Uuid;
 
+pub use self::reports::{LibraryReports, OpenHold};
 use super::Booked;
 
 /// The number of buyers of one process who can wait inside the library.
@@ -32,6 +33,10 @@ const WAIT_MIN: Duration = Duration::from_millis(100);
 /// A JVM hands a method to its optimizing compiler after at most 15,000 calls.
 const WARM_UP_HOLDS: usize = 16_000;
 const WARM_UP_WAIT: Duration = Duration::from_secs(1);
+/// The comparison pauses the process of this buyer between the read and the update of the stock.
+pub const PAUSED_BUYER: &str = "paused";
+/// That buyer waits for this time, within which the pause must begin.
+const PAUSE_WAIT: Duration = Duration::from_secs(3);
 
 const UNAVAILABLE: Refusal = Refusal::Unavailable {
     server: "the lock adapter",
@@ -44,10 +49,6 @@ pub struct LibrarySetup {
     pub warm_up: Duration,
     pub reports: LibraryReports,
 }
-
-/// The directory in which the processes of one library report to the comparison.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct LibraryReports(pub PathBuf);
 
 #[derive(Debug)]
 pub struct LibraryLock {
@@ -65,35 +66,6 @@ struct Grant {
     token: Option<i64>,
 }
 
-impl LibraryReports {
-    /// Returns the journal to which every process appends its holds.
-    pub fn holds(&self) -> PathBuf {
-        self.0.join("holds")
-    }
-
-    /// Returns what the adapter has said about its library.
-    pub fn library(&self) -> io::Result<Library> {
-        Ok(serde_json::from_slice(&fs::read(self.0.join("library"))?)?)
-    }
-
-    /// Returns why an adapter has become unusable, if one has.
-    pub fn failure(&self) -> Option<String> {
-        let reason = fs::read_to_string(self.0.join("failure")).ok()?;
-        Some(reason).filter(|reason| !reason.is_empty())
-    }
-
-    /// Keeps only the first failure, which causes the others.
-    fn record_failure(&self, reason: &str) {
-        let file = File::create_new(self.0.join("failure"));
-        match file.and_then(|mut file| file.write_all(reason.as_bytes())) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                tracing::error!(%error, reason, "cannot record the failure of the lock adapter");
-            }
-            _ => {}
-        }
-    }
-}
-
 impl LibraryLock {
     /// Starts and warms the adapter of the [`LibrarySetup`] that `json` describes.
     pub fn start(json: &str) -> LocalBoxFuture<'_, Result<Self, Box<dyn Error>>> {
@@ -106,8 +78,7 @@ impl LibraryLock {
 
     async fn start_with(setup: &LibrarySetup) -> Result<Self, Box<dyn Error>> {
         let adapter = Arc::new(Adapter::start_patiently(&setup.launch).await?);
-        let description = serde_json::to_vec(&adapter.library)?;
-        fs::write(setup.reports.0.join("library"), description)?;
+        setup.reports.record_library(&adapter.library)?;
 
         let watched = Arc::clone(&adapter);
         let reports = setup.reports.clone();
@@ -124,7 +95,7 @@ impl LibraryLock {
         Ok(lock)
     }
 
-    /// Lets every owner lock a name of its own. Fails if the library grants none of them.
+    /// Lets every owner lock a name of its own, at least once. Fails if the library grants none of them.
     async fn warm_up(&self, deadline: Instant) -> Result<(), Box<dyn Error>> {
         let owners = (0..OWNERS).map(|owner| self.warm_up_owner(owner, deadline));
         if try_join_all(owners).await?.contains(&true) {
@@ -140,7 +111,7 @@ impl LibraryLock {
     async fn warm_up_owner(&self, owner: usize, deadline: Instant) -> Result<bool, AdapterError> {
         let name = Uuid::new_v4();
         let mut is_granted = false;
-        for _ in (0..WARM_UP_HOLDS / OWNERS).take_while(|_| Instant::now() < deadline) {
+        for _ in (0..WARM_UP_HOLDS / OWNERS).take_while(|n| *n == 0 || Instant::now() < deadline) {
             let cycle = async {
                 let Some(grant) = self.acquire(name, owner, WARM_UP_WAIT).await? else {
                     return Ok(());
@@ -174,6 +145,14 @@ impl LibraryLock {
         let booked = self.run_as(owner, name, wait.max(WAIT_MIN), section).await;
         self.idle_owners().push_back(owner);
         booked
+    }
+
+    /// Tells the comparison that [`PAUSED_BUYER`] is about to write, and gives it the time to pause this process.
+    pub(super) async fn await_pause(&self) -> Result<(), Refusal> {
+        let recorded = self.reports.record_before_write();
+        recorded.map_err(|_unwritable| Refusal::Internal)?;
+        sleep(PAUSE_WAIT).await;
+        Ok(())
     }
 
     /// The journal has a grant after its reply, and a release before its request. A recorded hold
@@ -220,14 +199,20 @@ impl LibraryLock {
             owner: capabilities.owners.then(|| owner.to_string()),
         });
         let hold = pending.id;
-        let Acquired { acquired, token } = pending.reply().await?;
+        let Acquired { acquired, token } = self.reply(pending).await?;
         let token = token.filter(|_| capabilities.fencing_token);
         Ok(acquired.then_some(Grant { hold, token }))
     }
 
     async fn release(&self, hold: u64) -> Result<(), AdapterError> {
         let pending = self.adapter.send(Operation::Release { hold });
-        pending.reply::<Done>().await.map(drop)
+        self.reply::<Done>(pending).await.map(drop)
+    }
+
+    async fn reply<T: DeserializeOwned>(&self, pending: Pending) -> Result<T, AdapterError> {
+        pending
+            .reply_or_wait(|| self.reports.is_under_fault())
+            .await
     }
 
     /// An error of the library fails only its call. Any other ends the adapter, and with it the row.

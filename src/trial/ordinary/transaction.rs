@@ -78,6 +78,16 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
+    /// Lets the session outlast a pause, as it would with the server's defaults. Otherwise, the timeout would
+    /// reject a stale write before its condition could.
+    pub(super) async fn lift_idle_timeout(&mut self) -> Result<(), Refusal> {
+        self.send(match self.pool.dialect {
+            Dialect::Postgres => "SET LOCAL idle_in_transaction_session_timeout = 0",
+            _ => "SET wait_timeout = DEFAULT",
+        })
+        .await
+    }
+
     async fn send(&mut self, sql: &'static str) -> Result<(), Refusal> {
         in_time(sqlx::raw_sql(sql).execute(&mut self.connection)).await?;
         Ok(())

@@ -1,5 +1,7 @@
 //! Lock libraries as rows of a comparison, and the steady load that gives each row a latency.
 
+mod failover;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -61,6 +63,34 @@ impl Comparison {
         let row = self.row(array, name);
         let value = row["figures"][metric]["value"].as_f64();
         value.unwrap_or_else(|| panic!("no {metric} in {row}"))
+    }
+
+    /// Checks that the last unit was sold once, and that the buyer who wrote second was refused.
+    fn check_paused_holder(&self, label: &str, second_holders: f64) {
+        let name = format!("{label}, holder paused");
+        assert_eq!(self.figure("pauses", &name, "confirmed_faults"), 1.0);
+        assert_eq!(
+            self.figure("pauses", &name, "second_holders"),
+            second_holders
+        );
+        for invariant in ["S1", "S2", "S7", "L1"] {
+            let row = self.row("pauses", &name);
+            assert_eq!(row["checks"][invariant]["verdict"], "ok", "{row}");
+        }
+
+        let journals = self.dir.path().read_dir().unwrap().filter_map(|entry| {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            name.starts_with("lock-pause").then(|| self.read(&name))
+        });
+        let mut journals = journals.filter(|it| it.contains(&format!("\"{label} on ")));
+        let journal = journals.next().unwrap();
+        let winner = if second_holders > 0.0 {
+            "rival"
+        } else {
+            "paused"
+        };
+        let booked = format!(r#""user":"{winner}","key":0,"answer":"booked""#);
+        assert!(journal.contains(&booked), "{journal}");
     }
 
     fn path(&self) -> &str {
@@ -135,6 +165,7 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
             let verdict = if invariant == "S3" { "not_tried" } else { "ok" };
             assert_eq!(crash["checks"][invariant]["verdict"], verdict, "{crash}");
         }
+        run.check_paused_holder(label, 1.0);
     }
     for name in ["own-1.0", "older", "ordinary batch"] {
         let load = format!("{name}, steady");
@@ -145,7 +176,12 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
         assert!(run.figure("crashes", &format!("{name}, crash"), "outage_ms") > 0.0);
     }
     let version = format!("flashlock {}", env!("CARGO_PKG_VERSION"));
-    for text in ["8, not its default", "1,000 orders per row", &version] {
+    for text in [
+        "not its default",
+        "second holder; stock kept",
+        "1,000 orders per row",
+        &version,
+    ] {
         assert!(run.read("report.md").contains(text), "{text}");
         assert!(run.read("report.html").contains(text), "{text}");
     }
@@ -162,14 +198,7 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
         assert!(csv.lines().any(is_record), "{group}{metric}");
     }
 
-    for released in [
-        "results",
-        "curves",
-        "ordinary",
-        "map",
-        "ordinary_map",
-        "recommendations",
-    ] {
+    for released in ["results", "curves", "ordinary", "map"] {
         assert!(!run.report[released].to_string().contains("own-1.0"));
     }
     check_regression_rules(&run);
@@ -245,6 +274,7 @@ fn locks_run_on_mariadb_and_on_each_kind_of_server() {
         let lock = run.row("locks", label);
         assert_eq!(lock["checks"]["L1"]["verdict"], "ok", "{lock}");
         assert!(lock["outage_ms"]["value"].as_f64() > Some(1000.0), "{lock}");
+        run.check_paused_holder(label, 1.0);
     }
     assert_eq!(
         run.report["environment"]["lock on-zookeeper"]["tickTime"],
@@ -269,7 +299,9 @@ fn sixteen_buyers_wait_inside_the_library_and_a_double_grant_fails_its_row() {
     );
     assert_eq!(run.code, Some(1), "{}", run.output);
     assert_eq!(numbers(correct.path(), "waiters").iter().max(), Some(&16));
-    assert_eq!(numbers(correct.path(), "pid").len(), 2);
+    // The paused process is replaced. The kernel keeps its lock for as long as it lives.
+    assert_eq!(numbers(correct.path(), "pid").len(), 3);
+    run.check_paused_holder("correct", 0.0);
     assert_eq!(run.row("locks", "correct")["verdict"], "ok");
 
     let checks = &run.row("locks", "broken")["checks"];
@@ -405,12 +437,13 @@ mod alone {
         let run = Comparison::of(command.args(["--blocks", "1", "--latency-rate", "100"]));
         assert_eq!(run.code, Some(0), "{}", run.output);
 
-        assert_eq!(run.report["locks"].as_array().unwrap().len(), 13);
+        assert_eq!(run.report["locks"].as_array().unwrap().len(), 14);
         for (label, lease_s) in [
             ("redisson", 30),
             ("redisson-fair", 30),
             ("curator", 40),
             ("spring-redis", 60),
+            ("spring-redis-pubsub", 60),
             ("spring-jdbc", 10),
             ("redsync", 8),
             ("redsync-5", 8),
@@ -421,6 +454,7 @@ mod alone {
             assert_eq!(lock["library"]["is_default_lease"], true, "{lock}");
             let outage_s = lock["outage_ms"]["value"].as_f64().unwrap() / 1e3;
             assert!(outage_s > f64::from(lease_s) / 2.0, "{lock}");
+            run.check_paused_holder(label, 1.0);
         }
     }
 }

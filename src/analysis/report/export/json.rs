@@ -26,6 +26,8 @@ pub(super) enum Array {
     Locks,
     Latency,
     Crashes,
+    Pauses,
+    Failovers,
     Spike,
     MapChecks,
     /// This has every row that belongs to no other array.
@@ -61,7 +63,9 @@ pub(in crate::report) fn report(run: &Run) -> Json {
                     json!({"prediction": check.copied().map(prediction)}),
                 )
             }
-            Array::Crashes | Array::Loads | Array::Faults => with_ratios(run, row),
+            Array::Crashes | Array::Pauses | Array::Failovers | Array::Loads | Array::Faults => {
+                with_ratios(run, row)
+            }
         });
         report[<&str>::from(array)] = rows.collect();
     }
@@ -86,6 +90,8 @@ impl Array {
             Workload::Sale(Purpose::Spike) => Self::Spike,
             Workload::Steady => Self::Latency,
             Workload::Crash => Self::Crashes,
+            Workload::HolderPause => Self::Pauses,
+            Workload::NodeLoss | Workload::NodeFreeze => Self::Failovers,
             workload if is_ordinary && !workload.is_load_test() => Self::Ordinary,
             _ if run.libraries().iter().any(|it| it.name == row.name) => Self::Locks,
             _ => Self::Loads,

@@ -2,11 +2,12 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Table};
+use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady::{P50, P99};
 
 use super::contender::{Contender, Group};
 use super::rates::{speed_cell, titled};
-use super::{decision, notes, overview, steady};
+use super::{decision, locks, notes, overview, steady};
 use crate::by_id;
 use crate::run::Run;
 
@@ -14,23 +15,31 @@ use crate::run::Run;
 /// The reader's own code and the service have a group each, because their rates are not comparable.
 pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
     let service_start = contenders.partition_point(|it| it.group == Group::OwnCode);
+    let has_failovers = run.rows_with(Workload::NodeLoss).next().is_some();
     let rows = contenders.into_iter().map(|contender| {
         let measured = Vec::from_iter(contender.rows());
         let [p50, p99] = steady::cells(run, &measured);
         let outage = measured.first().map(|row| decision::crash_cell(run, row));
+        let failovers = measured.first().map(|row| locks::failover_cells(run, row));
+        let [node_killed, node_frozen] = failovers.unwrap_or([Cell::Missing, Cell::Missing]);
         vec![
             Cell::Text(contender.label),
             speed_cell(run, contender.unbatched),
             speed_cell(run, contender.batched),
-            p50,
+            // A terminal has no room for both.
+            if has_failovers { Cell::Missing } else { p50 },
             p99,
             outage.unwrap_or(Cell::Missing),
+            node_killed,
+            node_frozen,
             contender.safety,
         ]
     });
     let mut headings = overview::speed_headings(run).to_vec();
     headings.extend([P50, P99].map(by_id::metric));
-    headings.extend([text!("locks-outage"), text!("chapter-safety")]);
+    headings.push(text!("locks-outage"));
+    headings.extend([text!("brief-node-killed"), text!("brief-node-frozen")]);
+    headings.push(text!("chapter-safety"));
     let mut table = Table::new(headings, rows);
     table.headings[0] = titled(run, text!("brief-design"));
 

@@ -1,15 +1,18 @@
 //! The table of locks: the libraries of `--lock`, beside ordinary transactions without one.
 
+mod faults;
+
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Conclusion, Outcome, Section, Status, Table, format_number};
 use flashlock_trial::check::{MUTUAL_EXCLUSION, Verdict};
-use flashlock_trial::definition::{Subject, Workload};
-use flashlock_trial::metrics::outage::OUTAGE;
+use flashlock_trial::definition::Subject;
+use flashlock_trial::metric::{DATABASE_CPU_US, LOCK_SERVER_COMMANDS, LOCK_SERVER_CPU_US};
 use flashlock_trial::metrics::slice::{FAILED_CALLS, LONGEST_WAIT};
 use flashlock_trial::metrics::steady::{P50, P99};
 use flashlock_trial::ordinary::OWNERS;
 
-use super::rates::{Extremes, extremes, rate};
+pub(super) use self::faults::{failover_cells, outage_cell};
+use super::rates::rate;
 use super::{distinct, headline, setup, steady};
 use crate::by_id;
 use crate::run::{Condition, Row, Run};
@@ -21,18 +24,13 @@ pub(super) fn conclusions(run: &Run) -> Vec<Conclusion> {
     }
     let mut notes = vec![method(run)];
     notes.extend(steady::note(run));
-    notes.push(text!("locks-outage-note"));
-    let has_requested_lease = |row: &&Row| {
-        let facts = run.library_facts(row);
-        facts.is_some_and(|facts| !facts.is_default_lease)
-    };
-    if run.libraries().iter().any(has_requested_lease) {
-        notes.push(text!("locks-requested-lease-note"));
-    }
+    notes.extend(faults::notes(run));
+    notes.push(text!("locks-server-load-note"));
+    notes.extend(lease_note(run));
     notes.extend(library_notes(run));
     let have_passed = (have_all_passed(run) && !run.is_partial()).then(|| text!("locks-passed"));
     let tables = Conclusion {
-        tables: vec![main_table(run), waits_table(run)],
+        tables: vec![main_table(run), details_table(run)],
         notes,
         ..Conclusion::new(text!("locks-question"), Vec::from_iter(have_passed))
     };
@@ -112,7 +110,7 @@ pub(super) fn answer(run: &Run) -> Conclusion {
     };
     differences.extend(close_to(run, fastest, others));
     differences.extend(steady::range(run, &locks));
-    differences.extend(outage_range(run, &locks));
+    differences.extend(faults::summary(run, &locks));
     if !differences.is_empty() {
         conclusion.reasons.push(Text::Sentences(differences));
     }
@@ -133,21 +131,6 @@ fn close_to(run: &Run, fastest: &Row, others: &[&Row]) -> Option<Text> {
     (!close.is_empty()).then(|| text!("locks-close", lock = lock, others = Text::List(close)))
 }
 
-fn outage_ms(run: &Run, row: &Row) -> Option<f64> {
-    run.with_workload(row, Workload::Crash)?.figure(OUTAGE)
-}
-
-fn outage_range(run: &Run, locks: &[&Row]) -> Option<Text> {
-    let Extremes { lowest, highest } = extremes(locks, |row| Some(outage_ms(run, row)? / 1e3))?;
-    Some(text!(
-        "locks-outage-range",
-        low = format_number(lowest.value),
-        best = lowest.name,
-        high = format_number(highest.value),
-        worst = highest.name
-    ))
-}
-
 /// Lists the libraries and then the designs, each from the fastest unless the run is partial.
 pub(super) fn ordered(run: &Run) -> Vec<&Row> {
     let mut rows = run.lock_rows();
@@ -166,19 +149,25 @@ fn have_all_passed(run: &Run) -> bool {
 
 fn main_table(run: &Run) -> Table {
     let rows = ordered(run).into_iter().map(|row| {
-        let load = run.with_workload(row, Workload::Steady);
+        let [_, p99] = steady::cells(run, &[row]);
         // The trials before a failure may already have suffered from it.
         let unless_failed = |cell| match row.failure() {
             Some(_) => Cell::Missing,
             None => cell,
         };
+        let [node_killed, node_frozen] = failover_cells(run, row);
         vec![
             Cell::Text(row.design_label()),
             unless_failed(rate_cell(run, row)),
-            unless_failed(steady::cell(run, load, P50)),
-            unless_failed(steady::cell(run, load, P99)),
+            unless_failed(p99),
             outage_cell(run, row),
+            node_killed,
+            node_frozen,
+            faults::pause_cell(run, row),
+            faults::two_holders_cell(run, row),
             lease_cell(run, row),
+            unless_failed(Cell::number(row.figure(LOCK_SERVER_COMMANDS))),
+            unless_failed(Cell::number(row.figure(LOCK_SERVER_CPU_US))),
             if have_all_passed(run) {
                 Cell::Missing
             } else {
@@ -188,10 +177,15 @@ fn main_table(run: &Run) -> Table {
     });
     let headings = [
         text!("decision-throughput"),
-        by_id::metric(P50),
         by_id::metric(P99),
-        text!("locks-outage"),
+        text!("locks-process-killed"),
+        text!("locks-node-killed"),
+        text!("locks-node-frozen"),
+        text!("locks-pause"),
+        text!("locks-two-holders"),
         text!("locks-lease"),
+        by_id::metric(LOCK_SERVER_COMMANDS),
+        by_id::metric(LOCK_SERVER_CPU_US),
         text!("locks-checks"),
     ];
     Table::new(headings, rows)
@@ -205,24 +199,26 @@ fn rate_cell(run: &Run, row: &Row) -> Cell {
     }
 }
 
-pub(super) fn outage_cell(run: &Run, row: &Row) -> Cell {
-    match outage_ms(run, row) {
-        None => Cell::Missing,
-        Some(f64::INFINITY) => Cell::status(Status::Bad, text!("locks-no-recovery")),
-        Some(ms) => Cell::number(Some(ms / 1e3)),
-    }
-}
-
 fn lease_cell(run: &Run, row: &Row) -> Cell {
     let Some(facts) = run.library_facts(row) else {
         return Cell::Missing;
     };
     let seconds = facts.lease_ms as f64 / 1e3;
-    if facts.is_default_lease {
-        Cell::number(Some(seconds))
-    } else {
-        Cell::Text(text!("locks-requested-lease", seconds = seconds))
+    let mut parts = vec![Text::from(seconds.to_string())];
+    parts.extend((facts.is_renewed == Some(false)).then(|| text!("locks-not-renewed")));
+    if !facts.is_default_lease && run.plan.lease_ms.is_none() {
+        parts.push(text!("locks-requested-lease"));
     }
+    Cell::Text(Text::List(parts))
+}
+
+fn lease_note(run: &Run) -> Option<Text> {
+    if run.plan.lease_ms.is_some() {
+        return Some(text!("locks-fixed-lease-note"));
+    }
+    let mut facts = (run.libraries().into_iter()).filter_map(|row| run.library_facts(row));
+    let has_requested_lease = facts.any(|facts| !facts.is_default_lease);
+    has_requested_lease.then(|| text!("locks-requested-lease-note"))
 }
 
 /// Shows the worst verdict on any trial of `row`.
@@ -242,8 +238,8 @@ pub(super) fn safety(run: &Run, row: &Row) -> Cell {
     }
 }
 
-/// Shows what the throughput hides: the calls that gave up, and the buyer who waited longest.
-fn waits_table(run: &Run) -> Table {
+/// Shows what the main table hides, such as the calls that gave up, and the buyer who waited longest.
+fn details_table(run: &Run) -> Table {
     let mut rows = ordered(run);
     rows.retain(|row| row.failure().is_none() && row.slices > 0);
     let rows = rows.into_iter().map(|row| {
@@ -251,21 +247,24 @@ fn waits_table(run: &Run) -> Table {
             Subject::Library { backend, .. } => Cell::text(backend.to_string()),
             Subject::Strategy(_) | Subject::Variant(..) | Subject::Ordinary(_) => Cell::Missing,
         };
+        let [p50, _] = steady::cells(run, &[row]);
         vec![
             Cell::Text(row.design_label()),
             backend,
+            p50,
             Cell::number(row.figure(FAILED_CALLS)),
             Cell::number(row.figure(LONGEST_WAIT)),
+            Cell::number(row.figure(DATABASE_CPU_US)),
         ]
     });
     let headings = [
         text!("locks-backend"),
-        by_id::metric(FAILED_CALLS),
-        by_id::metric(LONGEST_WAIT),
+        by_id::metric(P50),
+        text!("locks-saturated", metric = by_id::metric(FAILED_CALLS)),
+        text!("locks-saturated", metric = by_id::metric(LONGEST_WAIT)),
+        by_id::metric(DATABASE_CPU_US),
     ];
-    let mut table = Table::new(headings, rows);
-    table.headings[0] = text!("locks-saturated");
-    table
+    Table::new(headings, rows)
 }
 
 fn method(run: &Run) -> Text {

@@ -1,15 +1,13 @@
 //! A steady sale on replicated servers loses a service process or a node. Each explanation names the
 //! setting that determines the outage.
 
-use flashlock_lab::partition;
-use flashlock_lab::server::{etcd, zookeeper};
-
 use super::process::{kill_victim, pause_victim};
 use super::*;
+use crate::cluster::{self, Cluster};
 use crate::definition::Trial;
 use crate::fault::place::ROW;
 use crate::fault::workload::ZOOKEEPER_LEASE_MIN_MS;
-use crate::metrics::outage::{NODE_FREEZE_NAME, PROCESS_FREEZE_NAME};
+use crate::metrics::outage::{Failure, NODE_FREEZE_NAME, PROCESS_FREEZE_NAME};
 use crate::topology::SENTINEL_DETECTION;
 
 /// In this order, only the last needs a new testbed, because a lost node does not return.
@@ -37,8 +35,6 @@ pub const ZOOKEEPER_TICK: Duration = Duration::from_secs(2);
 const ZOOKEEPER_SYNC_LIMIT: u32 = 5;
 /// The service's default. The activity requests no lease of its own.
 const DEFAULT_LEASE_MS: u64 = 10_000;
-const MASTER_ADDRESS: &str =
-    "redis-cli -h $IP -p $SENTINEL_PORT sentinel get-master-addr-by-name flashlock | head -n 1";
 
 /// A service process is killed while it holds the lock or the stock row.
 pub const PROCESS_LOSS: Fault = Fault {
@@ -94,8 +90,8 @@ pub const NODE_LOSS: Fault = Fault {
         cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Survives, ANY_RESPONSE,
             "The database sells alone until the sentinels have promoted a replica."),
     ],
-    witness: |testbed| Box::pin(describe_nodes(testbed)),
-    strike: |testbed| Box::pin(kill_node(testbed)),
+    witness: |testbed| Box::pin(Cluster(&testbed.lock_servers).describe()),
+    strike: |testbed| Box::pin(fail_primary(testbed, Failure::Killed)),
     ..OUTAGE
 };
 
@@ -115,7 +111,7 @@ pub const NODE_FREEZE: Fault = Fault {
         cells(Full, Only(&[RedisLua]), &[Unguarded], WRITE, Survives, ANY_RESPONSE,
             "The database sells alone until the sentinels have promoted a replica."),
     ],
-    strike: |testbed| Box::pin(freeze_node(testbed)),
+    strike: |testbed| Box::pin(fail_primary(testbed, Failure::Frozen)),
     heal: |testbed| Box::pin(kill_frozen_nodes(testbed)),
     ..NODE_LOSS
 };
@@ -153,50 +149,14 @@ fn lease(fault: &Fault, trial: &Trial) -> Duration {
     }
 }
 
-/// Returns the index of the leader, if the lock servers elect one.
-async fn leader(testbed: &FaultTestbed) -> Result<Option<usize>, LabError> {
-    let nodes = &testbed.lock_servers;
-    let mut clusters = [&zookeeper::CONSENSUS, &etcd::CONSENSUS].into_iter();
-    match clusters.find(|cluster| cluster.kind.option == nodes[0].kind.option) {
-        Some(cluster) => partition::leader(cluster, nodes).await.map(Some),
-        None => Ok(None),
-    }
-}
-
-/// Returns the leader, or else the first node, which is the master if there is one.
-async fn target(testbed: &FaultTestbed) -> Result<&Node, LabError> {
-    Ok(&testbed.lock_servers[leader(testbed).await?.unwrap_or(0)])
-}
-
-async fn kill_node(testbed: &FaultTestbed) -> Result<(), LabError> {
-    target(testbed).await?.process.kill();
-    Ok(())
-}
-
-async fn freeze_node(testbed: &FaultTestbed) -> Result<(), LabError> {
-    target(testbed).await?.process.pause().await;
+async fn fail_primary(testbed: &FaultTestbed, failure: Failure) -> Result<(), LabError> {
+    cluster::fail(Cluster(&testbed.lock_servers).primary().await?, failure).await;
     Ok(())
 }
 
 async fn kill_frozen_nodes(testbed: &FaultTestbed) -> Result<(), LabError> {
-    for node in &testbed.lock_servers {
-        if node.process.is_paused() {
-            node.process.kill();
-        }
-    }
+    Cluster(&testbed.lock_servers).kill_frozen();
     Ok(())
-}
-
-/// Describes the servers so that only a completed failover changes the result, if they need one.
-async fn describe_nodes(testbed: &FaultTestbed) -> Result<String, LabError> {
-    if testbed.lock_servers[0].kind.has_sentinels() {
-        let master = testbed.on_lock(1, MASTER_ADDRESS).await?;
-        return Ok(format!("the master is {master}"));
-    }
-    Ok(match leader(testbed).await? {
-        Some(index) => format!("node {index} leads"),
-        None => format!("node 0: {}", testbed.lock_servers[0].describe_state()),
-    })
 }
 
 #[cfg(test)]

@@ -1,0 +1,249 @@
+//! Kills or freezes the master or leader of a lock server, while every library on it holds its lock.
+//!
+//! Each row has a sale and a journal of its own, and all rows on a server share the fault. A new master or
+//! leader confirms it, together with the journal of a row's holds.
+
+use std::cell::Cell;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use flashlock_lab::LabError;
+use flashlock_trial::cluster::{self, Cluster};
+use flashlock_trial::driver::{Buyer, Driver, Schedule};
+use flashlock_trial::history::History;
+use flashlock_trial::journal::{Event, EventKind, now};
+use flashlock_trial::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
+use flashlock_trial::metrics::lock_faults::has_resumed;
+use flashlock_trial::metrics::outage::{Failure, LEAD_IN};
+use flashlock_trial::record::Record;
+use flashlock_trial::services::Purchase;
+use flashlock_trial::testbed::Testbed;
+use futures::StreamExt;
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use futures::future::{join, try_join_all};
+use tokio::sync::SetOnce;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::application::{Application, POLL_INTERVAL, SETUP_TIMEOUT};
+use super::stock_row::{self, BLOCK_TIME_MAX, StockRow};
+
+/// A hold of this age is waiting for the stock row, and not about to end.
+const BLOCKED_HOLD_AGE: Duration = Duration::from_millis(50);
+/// How often to wait for all rows to hold their locks together.
+const ATTEMPTS_MAX: usize = 5;
+/// The servers get this time to replace the node, after a row's sale has ended.
+const ELECTION_WAIT: Duration = Duration::from_secs(30);
+const OBSERVATION_INTERVAL: Duration = Duration::from_millis(500);
+
+/// One failure of a node.
+#[derive(Clone, Copy)]
+pub(super) struct Round {
+    pub failure: Failure,
+    pub block: u16,
+}
+
+/// A row whose buyers are arriving.
+struct Selling<'a> {
+    application: &'a Application,
+    stock_row: StockRow,
+}
+
+/// The fault, as all rows have met it.
+struct Injection {
+    at: u64,
+    /// The description of the cluster before the fault.
+    before: String,
+    /// The rows that held their lock.
+    holders: Vec<String>,
+}
+
+struct Failover<'a, 'fault> {
+    application: &'a Application,
+    cluster: Cluster<'a>,
+    /// The fault waits until every row has dropped its sender.
+    selling: Option<UnboundedSender<Selling<'a>>>,
+    injection: &'fault SetOnce<Result<Injection, String>>,
+}
+
+/// Runs `round` on `cluster` with `rows`, and writes the journal of each row to its file. The node does not
+/// return.
+pub(super) async fn run(
+    round: Round,
+    cluster: Cluster<'_>,
+    rows: Vec<(&Application, PathBuf)>,
+) -> io::Result<()> {
+    let injection = SetOnce::new();
+    let (sender, selling) = unbounded();
+    let trials = Vec::from_iter(rows.into_iter().map(|(application, file)| {
+        let scenario = Scenario {
+            trial: application.row.failover(round.failure, round.block),
+            prediction: None,
+            attempts_max: 1,
+            timeout: application.outage_max() + SETUP_TIMEOUT,
+            file,
+        };
+        let mut failover = Failover {
+            application,
+            cluster,
+            selling: Some(sender.clone()),
+            injection: &injection,
+        };
+        async move { scenario.run(&mut failover).await }
+    }));
+    drop(sender);
+
+    let fault = async {
+        let result = inject(cluster, round.failure, selling).await;
+        let _only_result = injection.set(result.map_err(|error| error.to_string()));
+    };
+    join(fault, try_join_all(trials)).await.1.map(drop)
+}
+
+/// Fails the primary once all rows hold their locks, or else once those that can.
+async fn inject(
+    cluster: Cluster<'_>,
+    failure: Failure,
+    selling: UnboundedReceiver<Selling<'_>>,
+) -> Result<Injection, LabError> {
+    let rows: Vec<_> = selling.collect().await;
+    let first = rows.first().ok_or(LabError::other("no row is selling"))?;
+    let pool = stock_row::connect(&first.application.deployment.testbed).await?;
+    let primary = cluster.primary().await?;
+    let before = cluster.describe().await?;
+
+    let mut attempts = 0;
+    let blocker = loop {
+        sleep(LEAD_IN).await;
+        let blocker = stock_row::lock(&pool, rows.iter().map(|row| &row.stock_row)).await?;
+        let all_hold = async {
+            while holders(&rows, now())?.len() < rows.len() {
+                sleep(POLL_INTERVAL).await;
+            }
+            io::Result::Ok(())
+        };
+        attempts += 1;
+        if matches!(timeout(BLOCK_TIME_MAX, all_hold).await, Ok(Ok(()))) || attempts == ATTEMPTS_MAX
+        {
+            break blocker;
+        }
+        blocker.rollback().await.map_err(LabError::other)?;
+    };
+
+    let at = now();
+    cluster::fail(primary, failure).await;
+    let holders = holders(&rows, at)?;
+    blocker.rollback().await.map_err(LabError::other)?;
+    Ok(Injection {
+        at,
+        before,
+        holders,
+    })
+}
+
+/// Returns the names of the rows that hold a lock which was already blocked at the time `at`.
+fn holders(rows: &[Selling], at: u64) -> io::Result<Vec<String>> {
+    let granted_by = at.saturating_sub(BLOCKED_HOLD_AGE.as_nanos() as u64);
+    let mut holders = Vec::new();
+    for Selling { application, .. } in rows {
+        let hold = application.open_hold()?;
+        if hold.is_some_and(|hold| hold.granted <= granted_by) {
+            holders.push(application.row.way());
+        }
+    }
+    Ok(holders)
+}
+
+impl Experiment for Failover<'_, '_> {
+    async fn prepare(&mut self) -> Result<Testbed, LabError> {
+        self.application.prepare_fault()
+    }
+
+    async fn run(&mut self, record: &Record) -> Result<Option<Observation>, LabError> {
+        let application = self.application;
+        let observation = application.unless_failed(self.sell(record)).await?;
+        application.add_holds(record)?;
+        Ok(Some(observation))
+    }
+}
+
+impl Failover<'_, '_> {
+    async fn sell(&mut self, record: &Record) -> Result<Observation, LabError> {
+        let application = self.application;
+        let services = &application.deployment.testbed.services;
+        for process in 0..services.endpoints() {
+            let user = format!("first{process}");
+            let (_, order) = services.buy(&record.sale(), process, &user).await;
+            order.ok_or(LabError::other("nothing was sold before the node failed"))?;
+        }
+        if let Some(sender) = self.selling.take() {
+            let row = Selling {
+                application,
+                stock_row: StockRow::of(record),
+            };
+            let _fault_has_failed = sender.unbounded_send(row);
+        }
+
+        let injection = self.sell_until_resumed(record).await?;
+        let after = self.description_after(&injection.before).await?;
+        let mut observation = Observation::new(&injection.before, &after);
+        let was_holding = injection.holders.contains(&application.row.way());
+        observation.effect = was_holding.then(Effect::default);
+        Ok(observation)
+    }
+
+    /// Lets buyers arrive through the fault, until the sale has resumed or its time is up. Nobody retries,
+    /// because the next buyers do the same without a backlog.
+    async fn sell_until_resumed(&self, record: &Record) -> Result<&Injection, LabError> {
+        let is_over = Cell::new(false);
+        let services = &self.application.deployment.testbed.services;
+        let buy = async |Buyer { number, due, .. }| {
+            let user = format!("u{number}");
+            let purchase = Purchase {
+                due,
+                ..Purchase::by(&user)
+            };
+            services.attempt(&record.sale(), number, &purchase).await;
+            ControlFlow::Continue(())
+        };
+
+        let driver = Driver::new(Schedule::open(&record.trial, usize::MAX, None));
+        let observe = async {
+            let injection = self.observe(record).await;
+            is_over.set(true);
+            injection
+        };
+        join(driver.run(|| !is_over.get(), buy), observe).await.1
+    }
+
+    async fn observe(&self, record: &Record) -> Result<&Injection, LabError> {
+        let injection = self.injection.wait().await.as_ref();
+        let injection = injection.map_err(|reason| LabError::other(reason.clone()))?;
+        let struck = Event(injection.at, HARNESS.into(), EventKind::Struck);
+        record.journal.add_event(struck);
+
+        let deadline = Instant::now() + self.application.outage_max();
+        let has_resumed = || {
+            let events = record.journal.events();
+            has_resumed(&History::new(&record.trial, &events), injection.at, now())
+        };
+        while Instant::now() < deadline && !has_resumed() {
+            sleep(OBSERVATION_INTERVAL).await;
+        }
+        record.journal.add(HARNESS, EventKind::Healed);
+        Ok(injection)
+    }
+
+    /// Describes the cluster once it differs from `before`, or else after [`ELECTION_WAIT`].
+    async fn description_after(&self, before: &str) -> Result<String, LabError> {
+        let deadline = Instant::now() + ELECTION_WAIT;
+        loop {
+            let description = self.cluster.describe().await?;
+            if description != before || Instant::now() > deadline {
+                return Ok(description);
+            }
+            sleep(OBSERVATION_INTERVAL).await;
+        }
+    }
+}
