@@ -157,7 +157,7 @@ endef
 
 .PHONY: results-locks results-locks-mysql
 results-locks: release
-	$(call publish_locks,locks,$(LOCKS_RUN))
+	$(call publish_locks,locks,$(LOCKS_RUN),--replicated)
 
 results-locks-mysql: release
 	$(call publish_locks,locks-mysql,$(LOCKS_MYSQL_RUN),--database mysql)

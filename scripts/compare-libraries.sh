@@ -5,7 +5,7 @@
 #   scripts/compare-libraries.sh --install [OPTION...]   only install the servers and compilers for that run
 #
 # The options are those of `flashlock compare`. LOCKS selects rows by label, as in LOCKS="redisson curator".
-# Without it, the published rows run.
+# Without it, the published rows run, two of which need --replicated.
 #
 # The adapters are built in target/peers, below the current directory. A library that cannot be built costs
 # only its row, whose command then prints the reason.
@@ -20,7 +20,7 @@ go_version_min=1.21
 go_advice='Install a current Go from https://go.dev/dl.'
 
 # Each row has a label, a backend, what builds its adapter, the adapter's name in build.sh, and its argument.
-published_rows() {
+usual_rows() {
     cat <<ROWS
 redisson              redis        maven  redisson
 redisson-fair         redis        maven  redisson-fair
@@ -31,7 +31,6 @@ spring-jdbc           $sql_backend maven  spring-jdbc
 redsync               redis        go     redsync
 redsync-5             redlock      go     redsync
 etcd-go               etcd         go     etcd-go
-etcd-go-keepalive     etcd         go     etcd-go       keepalive
 flashlock-redis       redis        cargo
 flashlock-redlock     redlock      cargo
 flashlock-zookeeper   zookeeper    cargo
@@ -40,13 +39,21 @@ flashlock-database    $sql_backend cargo
 ROWS
 }
 
+# These have a setting that matters only when a node fails.
+failover_rows() {
+    cat <<ROWS
+spring-redis-readfrom redis        maven  spring-redis  read-from
+etcd-go-keepalive     etcd         go     etcd-go       keepalive
+ROWS
+}
+
 # Adds the rows that run only if LOCKS names them.
 rows() {
-    published_rows
+    usual_rows
+    failover_rows
     cat <<ROWS
 redisson-fenced       redis        maven  redisson-fenced
 curator-semaphore     zookeeper    maven  curator-semaphore
-spring-redis-readfrom redis        maven  spring-redis  read-from
 shedlock              redis        maven  shedlock
 lock4j                redis        maven  lock4j
 redis-py              redis        pip    redis-py
@@ -80,13 +87,14 @@ database_of() {
     echo "$database"
 }
 
-# Prints the rows that LOCKS selects, in their own order.
+# Prints the rows that LOCKS selects, in their own order. The arguments are the options of the run.
 select_rows() {
     local labels label wanted
     labels=$(rows | cut -d ' ' -f 1 | xargs)
     read -rd '' -a wanted <<<"${LOCKS-}" || true
     if [ ${#wanted[@]} = 0 ]; then
-        published_rows
+        usual_rows
+        [[ " $* " != *' --replicated '* ]] || failover_rows
         return
     fi
     for label in "${wanted[@]}"; do
@@ -226,7 +234,7 @@ case $database in
     mysql | mariadb) sql_backend=mysql ;;
     *) sql_backend=postgres ;;
 esac
-selected=$(select_rows)
+selected=$(select_rows "${@:2}")
 count=$(wc -l <<<"$selected")
 [ "$count" -le $rows_max ] || fail "LOCKS names $count rows, but a run has at most $rows_max."
 

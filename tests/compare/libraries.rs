@@ -25,6 +25,10 @@ struct Row {
 
 impl Offline {
     fn run(locks: &str) -> Self {
+        Self::with_options(locks, &[])
+    }
+
+    fn with_options(locks: &str, options: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let tools = ["mvn", "javac", "go", "python3", "npm"].map(|name| (name, OFFLINE_TOOL));
         for (name, script) in [&tools[..], &[("flashlock", r#"printf '%s\n' "$@""#)]].concat() {
@@ -36,6 +40,7 @@ impl Offline {
         let path = std::env::var("PATH").unwrap();
         let output = Command::new("bash")
             .args([SCRIPT, "flashlock"])
+            .args(options)
             .current_dir(dir.path())
             .env("PATH", format!("{}:{path}", dir.path().display()))
             .env("LOCKS", locks)
@@ -75,9 +80,10 @@ fn all_labels() -> Vec<String> {
 
 #[test]
 fn unpublished_rows_run_only_when_they_are_named() {
-    let published = Offline::run("").labels();
-    assert_eq!(published.len(), 15);
-    assert_eq!(published, all_labels()[..15]);
+    let labels = all_labels();
+    assert_eq!(Offline::run("").labels(), labels[..14]);
+    let replicated = Offline::with_options("", &["--replicated"]);
+    assert_eq!(replicated.labels(), labels[..16]);
 
     let named = Offline::run("shedlock\nredis-py  curator").labels();
     assert_eq!(named, ["curator", "shedlock", "redis-py"]);
