@@ -12,6 +12,7 @@ mod deduction;
 mod flag;
 mod front;
 mod library;
+mod pause;
 mod pool;
 mod transaction;
 
@@ -32,9 +33,8 @@ pub use self::batches::EXTRA_STATEMENTS_TIME;
 pub(super) use self::buyer_set::write_stock_back;
 pub use self::flag::FLAG_LIFETIME;
 use self::flag::Flags;
-pub use self::library::{
-    LibraryLock, LibraryReports, LibrarySetup, OWNERS, OpenHold, PAUSED_BUYER,
-};
+pub use self::library::{LibraryLock, LibraryReports, LibrarySetup, OWNERS, OpenHold};
+pub use self::pause::{PAUSED_BUYER, is_before_write};
 pub use self::pool::CONNECTIONS_MAX;
 use self::pool::{Pool, wait_for};
 use self::transaction::{Outcome, Transaction};

@@ -28,7 +28,7 @@ impl Applications {
     }
 
     async fn pause_holders(&mut self) -> io::Result<()> {
-        if self.running.iter().all(|it| it.reports.is_none()) {
+        if !self.running.iter().any(holder_pause::applies_to) {
             return Ok(());
         }
         let progress = Progress::start(text!("progress-locks-pause"), self.running.len());

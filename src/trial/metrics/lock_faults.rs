@@ -8,7 +8,7 @@ use crate::history::History;
 use crate::holds::{holds_by_lock, overlaps, overtaking};
 use crate::impact::struck;
 use crate::journal::Answer::Booked;
-use crate::journal::Call;
+use crate::journal::{Call, EventKind};
 use crate::metric::Part::{Count, Quantile};
 use crate::metric::{Metric, row};
 
@@ -33,8 +33,7 @@ pub const METRICS: &[Metric] = &[
         Count(usize::from(history.confirmation().is_some()))
     }),
     row(SECOND_HOLDERS, "Grants of a held lock", |history| {
-        let locks = holds_by_lock(history);
-        Count(locks.iter().map(|it| overlaps(it, |_| true).len()).sum())
+        Count(second_holders(history))
     }),
     row(STALE_TOKENS, "Tokens that did not increase", |history| {
         let locks = holds_by_lock(history);
@@ -93,6 +92,19 @@ pub fn measures(workload: &Workload, name: &str) -> bool {
         Workload::HolderPause => [CONFIRMED_FAULTS, SECOND_HOLDERS].contains(&name),
         _ => workload.fails_node() && METRICS.iter().any(|metric| metric.name == name),
     }
+}
+
+/// Only a library's holds are journaled. Under the ordinary Redis lock, an order during the pause shows a second holder.
+fn second_holders(history: &History) -> usize {
+    if history.trial.subject.is_library() {
+        let locks = holds_by_lock(history);
+        return locks.iter().map(|it| overlaps(it, |_| true).len()).sum();
+    }
+    let sold = history.events.iter().find_map(|event| match event.2 {
+        EventKind::Landed { sold, .. } => usize::try_from(sold).ok(),
+        _ => None,
+    });
+    sold.unwrap_or_default()
 }
 
 /// Returns the times of the fault and of the end of its observation.

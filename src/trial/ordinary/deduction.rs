@@ -6,8 +6,9 @@ use flashlock_lock::{LockName, LockOptions};
 use flashlock_service::domain::activity::sku_lock_id;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::strategy::StrategyKind;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
+use super::pause::{self, PAUSE_WAIT};
 use super::transaction::{Outcome, Transaction};
 use super::{Booked, PAUSED_BUYER, Purchase};
 use crate::definition::Deduction;
@@ -127,16 +128,26 @@ impl Purchase<'_> {
     async fn under_lock(&self) -> Booked {
         let mut tx = self.begin().await?;
         let is_in_stock = matches!(tx.read(READ_STOCK).await?, Some([(1..), _]));
-        if let Some(library) = &self.shop.library
-            && self.order.user.as_ref() == PAUSED_BUYER
-        {
+        if self.order.user.as_ref() == PAUSED_BUYER {
             tx.lift_idle_timeout().await?;
-            library.await_pause().await?;
+            self.await_pause().await?;
         }
         if !is_in_stock || !tx.update(TAKE_UNIT, &[]).await? {
             return tx.finish(Outcome::SoldOut).await;
         }
         self.insert_and_commit(tx).await
+    }
+
+    /// Gives the comparison the time to pause this process.
+    async fn await_pause(&self) -> Result<(), Refusal> {
+        if let Some(library) = &self.shop.library {
+            library.announce_write()?;
+        } else {
+            let redis = self.servers.redis(StrategyKind::RedisSetNx)?;
+            pause::announce_write(redis, self.activity.id).await?;
+        }
+        sleep(PAUSE_WAIT).await;
+        Ok(())
     }
 
     async fn insert(&self, tx: &mut Transaction<'_>) -> Booked {

@@ -20,7 +20,7 @@ use futures::future::{LocalBoxFuture, try_join_all};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 pub use self::reports::{LibraryReports, OpenHold};
@@ -33,10 +33,6 @@ const WAIT_MIN: Duration = Duration::from_millis(100);
 /// A JVM hands a method to its optimizing compiler after at most 15,000 calls.
 const WARM_UP_HOLDS: usize = 16_000;
 const WARM_UP_WAIT: Duration = Duration::from_secs(1);
-/// The comparison pauses the process of this buyer between the read and the update of the stock.
-pub const PAUSED_BUYER: &str = "paused";
-/// That buyer waits for this time, within which the pause must begin.
-const PAUSE_WAIT: Duration = Duration::from_secs(3);
 
 const UNAVAILABLE: Refusal = Refusal::Unavailable {
     server: "the lock adapter",
@@ -147,12 +143,10 @@ impl LibraryLock {
         booked
     }
 
-    /// Tells the comparison that [`PAUSED_BUYER`] is about to write, and gives it the time to pause this process.
-    pub(super) async fn await_pause(&self) -> Result<(), Refusal> {
+    /// Tells the comparison that the buyer whom it pauses is about to write.
+    pub(super) fn announce_write(&self) -> Result<(), Refusal> {
         let recorded = self.reports.record_before_write();
-        recorded.map_err(|_unwritable| Refusal::Internal)?;
-        sleep(PAUSE_WAIT).await;
-        Ok(())
+        recorded.map_err(|_unwritable| Refusal::Internal)
     }
 
     /// The journal has a grant after its reply, and a release before its request. A recorded hold

@@ -395,19 +395,16 @@ fn a_faulty_adapter_costs_only_its_row() {
 
 /// Each order holds its row for more than 12 ms, so no machine sells 100 per second.
 #[test]
-fn a_strategy_has_a_latency_unless_the_rate_overwhelms_it() {
+fn a_row_that_is_slower_than_the_steady_load_skips_it() {
     let options = "--strategies db-conditional-update --batch-max 1 --ordinary batch \
                    --hold-ms 12 --latency-rate 100";
     let run = Comparison::run(&[], options);
     assert_eq!(run.code, Some(0), "{}", run.output);
 
-    let slow = "db-conditional-update, steady";
-    assert_eq!(run.row("latency", slow)["is_sustained"], false);
+    // A latency at a rate that the row has just missed would only reflect the length of the trial.
+    assert_eq!(run.report["latency"], json!([]));
+    assert_eq!(run.report["validity"]["is_partial"], false);
     assert!(run.output.contains("could not sustain"), "{}", run.output);
-    for name in [slow, "ordinary batch, steady"] {
-        assert_eq!(run.figure("latency", name, "steady_buyers"), 1000.0);
-        assert!(run.figure("latency", name, "steady_p50_ms") > 12.0);
-    }
 }
 
 mod alone {

@@ -60,7 +60,9 @@ fn every_design_passes_the_checks(database: &str) {
     assert_ne!(report["conclusion"]["name"], "ordinary lua");
 
     // The strategy has an outage too, whereas `lua` locks no row at which its process could be killed.
-    let crashes = report["crashes"].as_array().unwrap();
+    let [pauses, crashes] = ["pauses", "crashes"].map(|it| report[it].as_array().unwrap());
+    assert_eq!(pauses[0]["figures"]["second_holders"]["value"], 1.0);
+    assert_eq!(pauses[0]["checks"]["S1"]["verdict"], "ok");
     assert_eq!(crashes.len(), ALL.split(',').count());
     for row in crashes {
         assert!(row["figures"]["outage_ms"]["value"].is_number(), "{row}");

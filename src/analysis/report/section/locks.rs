@@ -11,7 +11,7 @@ use flashlock_trial::metrics::slice::{FAILED_CALLS, LONGEST_WAIT};
 use flashlock_trial::metrics::steady::{P50, P99};
 use flashlock_trial::ordinary::OWNERS;
 
-pub(super) use self::faults::{failover_cells, outage_cell};
+pub(super) use self::faults::{failover_cells, has_survived_pause, outage_cell};
 use super::rates::rate;
 use super::{distinct, headline, setup, steady};
 use crate::by_id;
@@ -227,6 +227,9 @@ pub(super) fn safety(run: &Run, row: &Row) -> Cell {
     let violated = checks.filter(|(_, finding)| finding.verdict == Verdict::Violated);
     let violated = distinct(violated.map(|(id, _)| by_id::invariant(id)));
     match run.lock_verdict(row) {
+        Verdict::Ok if has_survived_pause(run, row) => {
+            Cell::status(Status::Good, text!("verdict-safe"))
+        }
         Verdict::Ok | Verdict::NotTried => {
             Cell::status(Status::Good, text!("verdict-safe-under-load"))
         }

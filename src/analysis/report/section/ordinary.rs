@@ -9,7 +9,7 @@ use flashlock_trial::ordinary::FLAG_LIFETIME;
 use super::decision::rate_cell;
 use super::explanation::{JAVA_DIRECTORY, description, java_methods};
 use super::rates::{bars, chart_title, rate, round_trips_cell};
-use super::setup;
+use super::{locks, setup};
 use crate::run::{Row, Run};
 
 /// Tabulates the designs under every condition that measured them, unless the summary has the only one.
@@ -101,6 +101,9 @@ pub(super) fn safety(run: &Run, row: &Row) -> Cell {
             Status::Good,
             text!("ordinary-flag", seconds = FLAG_LIFETIME.as_secs_f64()),
         ),
+        _ if locks::has_survived_pause(run, row) => {
+            Cell::status(Status::Good, text!("verdict-safe"))
+        }
         _ => Cell::status(Status::Good, text!("verdict-safe-under-load")),
     }
 }

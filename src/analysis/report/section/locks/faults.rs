@@ -105,6 +105,13 @@ pub(super) fn pause_cell(run: &Run, row: &Row) -> Cell {
     }
 }
 
+/// Returns whether the holder of `row`'s lock was paused, and every invariant held.
+pub(in crate::report::section) fn has_survived_pause(run: &Run, row: &Row) -> bool {
+    let measured = run.at(row, run.headline_condition());
+    let pause = measured.and_then(|it| run.with_workload(it, Workload::HolderPause));
+    pause.is_some_and(|it| count(it, CONFIRMED_FAULTS) > 0 && it.worst() < Verdict::Unknown)
+}
+
 fn failovers_of<'a>(run: &'a Run, row: &'a Row) -> impl Iterator<Item = &'a Row> {
     run.all_workloads(row)
         .filter(|trials| trials.trial.workload.fails_node())
