@@ -58,6 +58,12 @@ impl Row {
         label
     }
 
+    /// Returns the name by which `flashlock faults` selects the row's scenario, or else its own.
+    pub(crate) fn scenario_name(&self) -> &str {
+        let scenario = self.scenario.as_ref();
+        scenario.map_or(&self.name, |scenario| &scenario.name)
+    }
+
     /// Names the strategy, guard, batch size and booking mode, without the load.
     pub(crate) fn configuration_label(&self) -> Text {
         let mut label = self.strategy_label();

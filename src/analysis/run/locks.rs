@@ -2,7 +2,7 @@
 
 use flashlock_trial::check::Verdict;
 use flashlock_trial::definition::Workload;
-use flashlock_trial::metrics::steady;
+use flashlock_trial::metrics::{lock_faults, outage, steady};
 use flashlock_trial::run_directory::LibraryFacts;
 
 use super::{Row, Run, Standing, THROUGHPUT};
@@ -62,9 +62,28 @@ impl Run {
         applied.max().unwrap_or(Verdict::Unknown)
     }
 
+    pub(crate) fn has_passed(&self, row: &Row) -> bool {
+        self.lock_verdict(row) == Verdict::Ok
+    }
+
+    /// Returns the outage of `row` after a process was killed. It is infinite if the sale did not resume.
+    pub(crate) fn crash_outage_ms(&self, row: &Row) -> Option<f64> {
+        self.with_workload(row, Workload::Crash)?
+            .figure(outage::OUTAGE)
+    }
+
+    /// Returns whether the holder of `row`'s lock was paused, and every invariant held.
+    pub(crate) fn has_survived_pause(&self, row: &Row) -> bool {
+        let measured = self.at(row, self.headline_condition());
+        let pause = measured.and_then(|it| self.with_workload(it, Workload::HolderPause));
+        pause.is_some_and(|it| {
+            it.figure(lock_faults::CONFIRMED_FAULTS) > Some(0.0) && it.worst() < Verdict::Unknown
+        })
+    }
+
     /// Returns the rows in the table of locks that `row` is significantly faster than.
     pub(crate) fn slower_locks(&self, row: &Row) -> Vec<&Row> {
-        let passed = |row| self.lock_verdict(row) == Verdict::Ok;
+        let passed = |row| self.has_passed(row);
         let mut rows = self.lock_rows();
         rows.retain(|other| {
             passed(row) && passed(other) && self.standing(row, other) == Standing::Faster

@@ -5,8 +5,9 @@ use flashlock_document::{Cell, Table};
 use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::steady::{P50, P99};
 
+use super::condition::titled;
 use super::contender::{Contender, Group};
-use super::rates::{speed_cell, titled};
+use super::rates::speed_cell;
 use super::{decision, locks, notes, overview, steady};
 use crate::by_id;
 use crate::run::Run;

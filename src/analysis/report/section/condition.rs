@@ -45,3 +45,11 @@ pub(super) fn labelled(run: &Run, rows: &[&Row], mut table: Table) -> Table {
     }
     table
 }
+
+/// Adds the summary's condition to the title of a table, if the run has several.
+pub(super) fn titled(run: &Run, title: Text) -> Text {
+    match label(run, run.headline_condition()) {
+        Some(condition) => Text::list([title, condition]),
+        None => title,
+    }
+}

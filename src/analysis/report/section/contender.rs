@@ -39,10 +39,11 @@ pub(super) enum Group {
 /// their usual alternatives, the `recommended` design and any other with a latency.
 pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Contender<'a>> {
     let designs = ordinary::fastest_first(run).into_iter();
-    let designs = designs.map(|(row, measured)| own_code(measured, design_safety(run, row)));
+    let designs =
+        designs.map(|(row, measured)| own_code(measured, ordinary::design_safety(run, row)));
     let libraries = locks::ordered(run).into_iter();
     let libraries = libraries.filter(|row| row.trial.subject.is_library());
-    let libraries = libraries.map(|row| own_code(row, locks::safety(run, row)));
+    let libraries = libraries.map(|row| own_code(row, ordinary::checks_cell(run, row)));
 
     let mut contenders = Vec::from_iter(designs.chain(libraries));
     contenders.extend(entries(run).iter().map(|entry| service(run, entry)));
@@ -68,17 +69,6 @@ fn is_usual(run: &Run, row: &Row, recommended: Option<&Row>) -> bool {
         || row.trial.subject.is_library()
         || run.with_workload(row, Workload::Steady).is_some()
         || recommended.is_some_and(|it| it.has_configuration_of(row))
-}
-
-/// Shows the worst verdict on a design, including its steady load and its crash.
-pub(super) fn design_safety(run: &Run, row: &Row) -> Cell {
-    match ordinary::safety(run, row) {
-        Cell::Status {
-            status: Status::Good,
-            ..
-        } if !locks::has_passed(run, row) => locks::safety(run, row),
-        cell => cell,
-    }
 }
 
 fn own_code(row: &Row, safety: Cell) -> Contender<'_> {

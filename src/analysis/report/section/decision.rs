@@ -11,7 +11,7 @@ use flashlock_trial::check::Verdict;
 use strum::IntoEnumIterator;
 
 pub(super) use self::outage::crash_cell;
-use super::rates::titled;
+use super::condition::titled;
 use super::{distinct, setup};
 use crate::by_id;
 use crate::run::{Row, Run, Stall};

@@ -174,7 +174,7 @@ pub(super) fn details(run: &Run) -> Option<Section> {
     ];
     let rows = run.faults().iter().enumerate().map(|(index, row)| {
         vec![
-            Cell::text(scenario_name(row)),
+            Cell::text(row.scenario_name()),
             verdict_cell(index, row),
             Cell::Text(verdict_label(row.expected_verdict())),
             Cell::Text(row.fault_explanation()),
@@ -212,7 +212,7 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
                 "decision-condition",
                 facts = Text::list([
                     by_id::server(&row.database().to_string()),
-                    scenario_name(row).into()
+                    row.scenario_name().into()
                 ])
             );
         }
@@ -229,7 +229,7 @@ pub(super) fn timelines(run: &Run) -> Vec<Section> {
 pub(in crate::report) fn scenario(index: usize, row: &Row) -> Section {
     let note = Text::Sentences(vec![row.fault_explanation(), consequence(row)]);
     let mut section = Section::new(row.label(), note, Table::default());
-    section.command = Some(format!("flashlock faults {}", shell_word(scenario_name(row))).into());
+    section.command = Some(format!("flashlock faults {}", shell_word(row.scenario_name())).into());
     match row.timeline.clone() {
         Some(timeline) => {
             section.with_chart(timeline_id(index), Text::EMPTY, Plot::Timeline(timeline))
@@ -259,12 +259,6 @@ fn featured(run: &Run) -> Vec<&str> {
         .take(1)
         .map(|row| row.name.as_str())
         .collect()
-}
-
-pub(super) fn scenario_name(row: &Row) -> &str {
-    row.scenario
-        .as_ref()
-        .map_or(&row.name, |scenario| &scenario.name)
 }
 
 fn timeline_id(index: usize) -> String {

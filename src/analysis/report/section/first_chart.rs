@@ -6,9 +6,10 @@ use flashlock_document::{Bar, Chart, Panel};
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::definition::Design;
 
+use super::condition::titled;
 use super::contender::{Contender, Group};
-use super::rates::{bar, plot, titled};
-use super::{headline, locks, overview, setup, steady};
+use super::rates::{bar, plot};
+use super::{headline, overview, setup, steady};
 use crate::advise::Field;
 use crate::run::{Row, Run};
 
@@ -86,7 +87,7 @@ fn batched_bars<'a>(run: &Run, contenders: impl Iterator<Item = &'a Contender<'a
 }
 
 fn bar_of(run: &Run, contender: &Contender, row: &Row) -> Option<Bar> {
-    if row.trial.subject.is_library() && !locks::has_passed(run, row) {
+    if row.trial.subject.is_library() && !run.has_passed(row) {
         return None;
     }
     Some(Bar {

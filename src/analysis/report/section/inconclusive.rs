@@ -3,7 +3,6 @@
 use flashlock_document::text::{Text, text};
 use flashlock_trial::check::{MUTUAL_EXCLUSION, Verdict};
 
-use super::faults::scenario_name;
 use super::{distinct, locks};
 use crate::run::{Expectation, Row, Run};
 
@@ -72,7 +71,7 @@ fn is_explained_with_locks(run: &Run, row: &Row) -> bool {
 
 fn name(row: &Row) -> Text {
     match row.scenario {
-        Some(_) => scenario_name(row).into(),
+        Some(_) => row.scenario_name().into(),
         None => row.label(),
     }
 }

@@ -3,7 +3,7 @@
 mod faults;
 
 use flashlock_document::text::{Text, text};
-use flashlock_document::{Cell, Conclusion, Outcome, Section, Status, Table, format_number};
+use flashlock_document::{Cell, Conclusion, Outcome, Section, Table, format_number};
 use flashlock_trial::check::{MUTUAL_EXCLUSION, Verdict};
 use flashlock_trial::definition::Subject;
 use flashlock_trial::metric::{DATABASE_CPU_US, LOCK_SERVER_COMMANDS, LOCK_SERVER_CPU_US};
@@ -11,7 +11,9 @@ use flashlock_trial::metrics::slice::{FAILED_CALLS, LONGEST_WAIT};
 use flashlock_trial::metrics::steady::{P50, P99};
 use flashlock_trial::ordinary::OWNERS;
 
-pub(super) use self::faults::{failover_cells, has_survived_pause, outage_cell};
+pub(super) use self::faults::failover_cells;
+use super::decision::crash_cell;
+use super::ordinary::checks_cell;
 use super::rates::rate;
 use super::{distinct, headline, setup, steady};
 use crate::by_id;
@@ -65,13 +67,9 @@ pub(super) fn sections(run: &Run) -> Vec<Section> {
     Vec::from_iter(differences(run))
 }
 
-pub(super) fn has_passed(run: &Run, row: &Row) -> bool {
-    run.lock_verdict(row) == Verdict::Ok
-}
-
 /// Returns those of `rows` whose checks have passed, the fastest first.
 fn passed<'a>(run: &Run, mut rows: Vec<&'a Row>) -> Vec<&'a Row> {
-    rows.retain(|row| has_passed(run, row) && rate(row) > 0.0);
+    rows.retain(|row| run.has_passed(row) && rate(row) > 0.0);
     rows.sort_by(|a, b| rate(b).total_cmp(&rate(a)));
     rows
 }
@@ -144,7 +142,7 @@ pub(super) fn ordered(run: &Run) -> Vec<&Row> {
 /// Returns whether every row has passed its checks, which one sentence then says instead of a column.
 fn have_all_passed(run: &Run) -> bool {
     let rows = run.lock_rows();
-    rows.iter().all(|row| has_passed(run, row))
+    rows.iter().all(|row| run.has_passed(row))
 }
 
 fn main_table(run: &Run) -> Table {
@@ -160,7 +158,7 @@ fn main_table(run: &Run) -> Table {
             Cell::Text(row.design_label()),
             unless_failed(rate_cell(run, row)),
             unless_failed(p99),
-            outage_cell(run, row),
+            crash_cell(run, row),
             node_killed,
             node_frozen,
             faults::pause_cell(run, row),
@@ -171,7 +169,7 @@ fn main_table(run: &Run) -> Table {
             if have_all_passed(run) {
                 Cell::Missing
             } else {
-                safety(run, row)
+                checks_cell(run, row)
             },
         ]
     });
@@ -219,26 +217,6 @@ fn lease_note(run: &Run) -> Option<Text> {
     let mut facts = (run.libraries().into_iter()).filter_map(|row| run.library_facts(row));
     let has_requested_lease = facts.any(|facts| !facts.is_default_lease);
     has_requested_lease.then(|| text!("locks-requested-lease-note"))
-}
-
-/// Shows the worst verdict on any trial of `row`.
-pub(super) fn safety(run: &Run, row: &Row) -> Cell {
-    let checks = run.all_workloads(row).flat_map(|load| &load.checks);
-    let violated = checks.filter(|(_, finding)| finding.verdict == Verdict::Violated);
-    let violated = distinct(violated.map(|(id, _)| by_id::invariant(id)));
-    match run.lock_verdict(row) {
-        Verdict::Ok if has_survived_pause(run, row) => {
-            Cell::status(Status::Good, text!("verdict-safe"))
-        }
-        Verdict::Ok | Verdict::NotTried => {
-            Cell::status(Status::Good, text!("verdict-safe-under-load"))
-        }
-        Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
-        Verdict::Violated => Cell::status(
-            Status::Bad,
-            text!("locks-violated", invariants = Text::List(violated)),
-        ),
-    }
 }
 
 /// Shows what the main table hides, such as the calls that gave up, and the buyer who waited longest.

@@ -9,9 +9,9 @@ use flashlock_trial::queueing::{
     ARRIVALS_S, MAP_RATES, PROMPT_S, SERVICE_TIME_S, USABLE_SHARE, USABLE_SHARE_IN_JAVA,
 };
 
+use super::condition::titled;
 use super::distinct;
 use super::explanation::{code_reference, description};
-use super::rates::titled;
 use crate::advise::{Effort, Fit, MapCell, flag_caveat, most_named, service_reach};
 use crate::by_id;
 use crate::run::{Row, Run};

@@ -6,7 +6,7 @@ use flashlock_service::domain::activity::Guard;
 use flashlock_trial::metric;
 
 use super::command::command;
-use super::rates::titled;
+use super::condition::titled;
 use super::{condition, notes};
 use crate::by_id;
 use crate::run::{DURABILITY_FIELD, Row, Run};

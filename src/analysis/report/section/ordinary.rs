@@ -9,7 +9,8 @@ use flashlock_trial::ordinary::FLAG_LIFETIME;
 use super::decision::rate_cell;
 use super::explanation::{JAVA_DIRECTORY, description, java_methods};
 use super::rates::{bars, chart_title, rate, round_trips_cell};
-use super::{locks, setup};
+use super::{distinct, setup};
+use crate::by_id;
 use crate::run::{Row, Run};
 
 /// Tabulates the designs under every condition that measured them, unless the summary has the only one.
@@ -101,9 +102,38 @@ pub(super) fn safety(run: &Run, row: &Row) -> Cell {
             Status::Good,
             text!("ordinary-flag", seconds = FLAG_LIFETIME.as_secs_f64()),
         ),
-        _ if locks::has_survived_pause(run, row) => {
+        _ if run.has_survived_pause(row) => Cell::status(Status::Good, text!("verdict-safe")),
+        _ => Cell::status(Status::Good, text!("verdict-safe-under-load")),
+    }
+}
+
+/// Shows the worst verdict on a design, including its steady load and its crash.
+pub(super) fn design_safety(run: &Run, row: &Row) -> Cell {
+    match safety(run, row) {
+        Cell::Status {
+            status: Status::Good,
+            ..
+        } if !run.has_passed(row) => checks_cell(run, row),
+        cell => cell,
+    }
+}
+
+/// Shows the worst verdict on any trial of `row`.
+pub(super) fn checks_cell(run: &Run, row: &Row) -> Cell {
+    let checks = run.all_workloads(row).flat_map(|load| &load.checks);
+    let violated = checks.filter(|(_, finding)| finding.verdict == Verdict::Violated);
+    let violated = distinct(violated.map(|(id, _)| by_id::invariant(id)));
+    match run.lock_verdict(row) {
+        Verdict::Ok if run.has_survived_pause(row) => {
             Cell::status(Status::Good, text!("verdict-safe"))
         }
-        _ => Cell::status(Status::Good, text!("verdict-safe-under-load")),
+        Verdict::Ok | Verdict::NotTried => {
+            Cell::status(Status::Good, text!("verdict-safe-under-load"))
+        }
+        Verdict::Unknown => Cell::status(Status::Unknown, text!("verdict-unknown")),
+        Verdict::Violated => Cell::status(
+            Status::Bad,
+            text!("locks-violated", invariants = Text::List(violated)),
+        ),
     }
 }

@@ -8,12 +8,10 @@ use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::refusal;
 use flashlock_trial::metrics::steady::{P50, P99};
 
-use super::contender::design_safety;
+use super::condition::titled;
 use super::decision::{self, worst_stall};
 use super::entry::{Entry, entries, label};
-use super::rates::{
-    bars, chart_title, is_open_loop, orders_cell, refusals_cell, speed_cell, titled,
-};
+use super::rates::{bars, chart_title, is_open_loop, orders_cell, refusals_cell, speed_cell};
 use super::{notes, ordinary, setup, steady};
 use crate::advise::Field;
 use crate::by_id;
@@ -134,7 +132,7 @@ fn own_code_table(run: &Run) -> Table {
                 orders_cell(run, Some(measured)),
             ];
             cells.extend(measure_cells(run, &[measured]));
-            cells.push(design_safety(run, row));
+            cells.push(ordinary::design_safety(run, row));
             cells
         });
     let mut table = Table::new(headings, rows);

@@ -5,17 +5,8 @@ use flashlock_document::{Bar, Cell, Panel, Plot, Status};
 use flashlock_trial::metric;
 use flashlock_trial::metrics::refusal;
 
-use super::condition;
 use super::decision::safety_problem;
 use crate::run::{Condition, Row, Run, THROUGHPUT};
-
-/// Adds the summary's condition to the title of a table, if the run has several.
-pub(super) fn titled(run: &Run, title: Text) -> Text {
-    match condition::label(run, run.headline_condition()) {
-        Some(condition) => Text::list([title, condition]),
-        None => title,
-    }
-}
 
 /// Returns whether buyers arrived at a fixed rate, so that throughput says nothing.
 pub(super) fn is_open_loop(run: &Run) -> bool {

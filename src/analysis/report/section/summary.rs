@@ -186,7 +186,7 @@ fn problems(run: &Run) -> Vec<Text> {
         .faults()
         .iter()
         .filter(|row| row.expectation().is_met() == Some(false))
-        .map(|row| faults::scenario_name(row).into());
+        .map(|row| row.scenario_name().into());
     let rows: Vec<Text> = trials.chain(scenarios).collect();
     let files = run.damaged_journals();
 

@@ -10,7 +10,7 @@ use flashlock_trial::fault::catalogue::outage::{
 };
 use flashlock_trial::metrics::outage::{FAILED_BUYERS, Failure, LEAD_IN, LONGEST_GAP};
 
-use crate::report::section::{distinct, locks, setup};
+use crate::report::section::{distinct, setup};
 use crate::run::{Condition, Expectation, Row, Run};
 
 /// A shorter gap between orders is not an outage, unless a buyer failed.
@@ -76,7 +76,15 @@ pub(in crate::report::section) fn crash_cell(run: &Run, row: &Row) -> Cell {
     });
     match crash.and_then(|it| it.figure(LONGEST_GAP)) {
         Some(ms) => Cell::number(Some(ms / 1e3)),
-        None => locks::outage_cell(run, row),
+        None => outage_cell(run, row),
+    }
+}
+
+fn outage_cell(run: &Run, row: &Row) -> Cell {
+    match run.crash_outage_ms(row) {
+        None => Cell::Missing,
+        Some(f64::INFINITY) => Cell::status(Status::Bad, text!("locks-no-recovery")),
+        Some(ms) => Cell::number(Some(ms / 1e3)),
     }
 }
 
@@ -106,7 +114,7 @@ pub(super) fn cells(run: &Run, row: &Row) -> [Cell; 4] {
 /// A run on single nodes kills the holder in a trial of its own, instead of a fault scenario.
 fn crash_trial_cell(run: &Run, row: &Row) -> Cell {
     let measured = run.at(row, run.headline_condition());
-    match measured.map_or(Cell::Missing, |row| locks::outage_cell(run, row)) {
+    match measured.map_or(Cell::Missing, |row| outage_cell(run, row)) {
         Cell::Number(seconds) => Cell::Text(text!("outage-gap", seconds = seconds.to_string())),
         cell => cell,
     }

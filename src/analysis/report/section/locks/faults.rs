@@ -8,7 +8,6 @@ use flashlock_trial::metrics::lock_faults::{
     BUYERS_PER_S, CONFIRMED_FAULTS, LAST_FAILURE, NOT_RESUMED, OUTAGE_MAX, OUTAGE_MIN,
     SECOND_HOLDERS, SERVED_WITHOUT_RECOVERY, STALE_TOKENS,
 };
-use flashlock_trial::metrics::outage::OUTAGE;
 use flashlock_trial::topology::SENTINEL_DETECTION;
 
 use crate::report::section::rates::{Extremes, extremes};
@@ -76,18 +75,6 @@ fn count(trials: &Row, metric: &str) -> usize {
     trials.figure(metric).unwrap_or_default() as usize
 }
 
-fn crash_outage_ms(run: &Run, row: &Row) -> Option<f64> {
-    run.with_workload(row, Workload::Crash)?.figure(OUTAGE)
-}
-
-pub(in crate::report::section) fn outage_cell(run: &Run, row: &Row) -> Cell {
-    match crash_outage_ms(run, row) {
-        None => Cell::Missing,
-        Some(f64::INFINITY) => Cell::status(Status::Bad, text!("locks-no-recovery")),
-        Some(ms) => Cell::number(Some(ms / 1e3)),
-    }
-}
-
 /// Says whether a second holder got in during the pause, and whether the stock was kept.
 pub(super) fn pause_cell(run: &Run, row: &Row) -> Cell {
     let Some(pause) = run.with_workload(row, Workload::HolderPause) else {
@@ -103,13 +90,6 @@ pub(super) fn pause_cell(run: &Run, row: &Row) -> Cell {
         }
         Some(_) => Cell::status(Status::Caution, text!("locks-pause-stock-kept")),
     }
-}
-
-/// Returns whether the holder of `row`'s lock was paused, and every invariant held.
-pub(in crate::report::section) fn has_survived_pause(run: &Run, row: &Row) -> bool {
-    let measured = run.at(row, run.headline_condition());
-    let pause = measured.and_then(|it| run.with_workload(it, Workload::HolderPause));
-    pause.is_some_and(|it| count(it, CONFIRMED_FAULTS) > 0 && it.worst() < Verdict::Unknown)
 }
 
 fn failovers_of<'a>(run: &'a Run, row: &'a Row) -> impl Iterator<Item = &'a Row> {
@@ -136,7 +116,7 @@ pub(super) fn two_holders_cell(run: &Run, row: &Row) -> Cell {
 /// Summarizes the outages of `locks`, which have passed their checks.
 pub(super) fn summary(run: &Run, locks: &[&Row]) -> Vec<Text> {
     let mut sentences = Vec::new();
-    let crash_s = |row: &Row| Some(crash_outage_ms(run, row)? / 1e3);
+    let crash_s = |row: &Row| Some(run.crash_outage_ms(row)? / 1e3);
     if let Some(Extremes { lowest, highest }) = extremes(locks, crash_s) {
         sentences.push(text!(
             "locks-outage-range",
