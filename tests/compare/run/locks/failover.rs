@@ -5,7 +5,7 @@ mod alone {
 
     #[test]
     fn every_library_meets_a_killed_and_a_frozen_node() {
-        let [stuck, twice] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let stuck = tempfile::tempdir().unwrap();
         let own = own_adapter();
         let run = Comparison::run(
             &[
@@ -19,12 +19,10 @@ mod alone {
                     "redlock",
                     &file_lock(stuck.path(), "needs-first-node"),
                 ],
-                ["twice", "redlock", &file_lock(twice.path(), "grants-twice")],
             ],
             "--replicated --lease-ms 4000 --ordinary update-last --latency-rate 0",
         );
-        // Only `twice` fails, and it does so under load.
-        assert_eq!(run.code, Some(1), "{}", run.output);
+        assert_eq!(run.code, Some(0), "{}", run.output);
         assert_eq!(run.report["validity"]["is_partial"], false);
         assert_eq!(run.row("locks", "on-redis")["backend"], "redis-sentinel");
 
@@ -48,16 +46,11 @@ mod alone {
             }
         }
 
-        // An error or a blocked call is the library's result, and an overlap is a limit of the server.
+        // An error or a blocked call is the library's result.
         assert_eq!(run.row("locks", "stuck")["verdict"], "ok");
         for fault in ["killed", "frozen"] {
             let name = format!("stuck, node {fault}");
             assert_eq!(run.figure("failovers", &name, "not_resumed"), 1.0);
-
-            let name = format!("twice, node {fault}");
-            assert!(run.figure("failovers", &name, "second_holders") > 0.0);
-            let overlaps = &run.row("failovers", &name)["checks"]["L1"];
-            assert_eq!(overlaps["verdict"], "not_tried", "{overlaps}");
         }
 
         let report = run.read("report.md");
@@ -65,13 +58,31 @@ mod alone {
             "Outage, node frozen (s)",
             "no recovery",
             "no node",
-            "Two holders in a failover",
+            "No failover gave a lock to two holders",
             "these did not always recover: stuck",
         ] {
             assert!(report.contains(text), "{text}: {report}");
         }
         let rule = "stuck.outage_max_ms > 1000000";
-        let output = flashlock(&["report", run.path(), "--fail-if", rule]).output;
-        assert!(output.contains(rule), "{output}");
+        let finished = flashlock(&["report", run.path(), "--fail-if", rule]);
+        assert_eq!(finished.code, Some(4), "{}", finished.output);
+
+        check_two_holders(&run);
+    }
+
+    /// Removes a release from a journal, so that its hold overlaps the next ones.
+    fn check_two_holders(run: &Comparison) {
+        let file = "lock-failover-0-01.jsonl";
+        let journal = run.read(file);
+        let release = journal.lines().find(|it| it.contains(r#""released""#));
+        let edited = journal.replace(&format!("{}\n", release.unwrap()), "");
+        std::fs::write(run.dir.path().join(file), edited).unwrap();
+
+        let finished = flashlock(&["report", run.path()]);
+        assert_eq!(finished.code, Some(0), "{}", finished.output);
+        let report = run.read("report.md");
+        let row = report.lines().find(|it| it.starts_with("| on-redlock "));
+        assert!(row.unwrap().contains("! yes"), "{report}");
+        assert!(report.contains("are a limit of that server"), "{report}");
     }
 }
