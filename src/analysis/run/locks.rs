@@ -74,8 +74,9 @@ impl Run {
 
     /// Returns whether the holder of `row`'s lock was paused, and every invariant held.
     pub(crate) fn has_survived_pause(&self, row: &Row) -> bool {
-        let measured = self.at(row, self.headline_condition());
-        let pause = measured.and_then(|it| self.with_workload(it, Workload::HolderPause));
+        // A library has only one condition.
+        let measured = self.at(row, self.headline_condition()).unwrap_or(row);
+        let pause = self.with_workload(measured, Workload::HolderPause);
         pause.is_some_and(|it| {
             it.figure(lock_faults::CONFIRMED_FAULTS) > Some(0.0) && it.worst() < Verdict::Unknown
         })

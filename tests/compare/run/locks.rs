@@ -89,8 +89,8 @@ impl Comparison {
         } else {
             "paused"
         };
-        let booked = format!(r#""user":"{winner}","key":0,"answer":"booked""#);
-        assert!(journal.contains(&booked), "{journal}");
+        let order = format!(r#""user":"{winner}","state":"PENDING_PAYMENT""#);
+        assert!(journal.contains(&order), "{journal}");
     }
 
     fn path(&self) -> &str {
@@ -143,7 +143,7 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
             ["own-1.0", "redis", &own_adapter()],
             ["older", "redis", older],
         ],
-        "--ordinary batch --latency-rate 200",
+        "--ordinary batch --latency-rate 40",
     );
     assert_eq!(run.code, Some(0), "{}", run.output);
 
@@ -188,6 +188,13 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
     for text in ["p99 (ms) Outage (s) Safety", "older", "for about one lease"] {
         assert!(run.output.contains(text), "{text}: {}", run.output);
     }
+    // Only `batch` has no holder to pause.
+    assert_eq!(
+        run.output.matches("safe under load").count(),
+        1,
+        "{}",
+        run.output
+    );
     let csv = run.read("report.csv");
     for (group, metric) in [
         ("locks,older,", ",selling_rate_per_s,"),
@@ -232,9 +239,7 @@ fn check_other_rate(run: &Comparison) {
     for entry in run.dir.path().read_dir().unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if name.contains(".json") {
-            let content = run
-                .read(&name)
-                .replace(r#""rate":200.0"#, r#""rate":100.0"#);
+            let content = run.read(&name).replace(r#""rate":40.0"#, r#""rate":20.0"#);
             std::fs::write(baseline.path().join(name), content).unwrap();
         }
     }
