@@ -101,7 +101,8 @@ impl<'a> Cluster<'a> {
 /// Kills or freezes `node`, together with its sentinel if it has one.
 pub async fn fail(node: &Node, failure: Failure) {
     match failure {
-        Failure::Killed => node.process.kill(),
+        // Waiting for the processes to exit can take a second, which would count as an outage.
+        Failure::Killed => node.process.start_kill(),
         Failure::Frozen => node.process.pause().await,
     }
 }
