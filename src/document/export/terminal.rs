@@ -185,7 +185,8 @@ fn table_part(
     // A name such as db-conditional-update would otherwise be broken to make room for sentences.
     let is_name = |row: &Vec<Cell>| {
         let label = row[0].render(language);
-        is_group(row) || (label.len() <= NAME_WIDTH_MAX && !label.contains(' '))
+        // Wrapping a label would also lose the indentation of its group.
+        is_group(row) || (label.len() <= NAME_WIDTH_MAX && (has_groups || !label.contains(' ')))
     };
     if let Some(labels) = table.column_mut(0).filter(|_| rows.iter().all(is_name)) {
         labels.set_constraint(ColumnConstraint::ContentWidth);
