@@ -151,6 +151,12 @@ fn assert_none(faults: &[String]) {
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
+/// Checks the report of the comparison in `run`.
+#[track_caller]
+pub(super) fn assert_agrees(run: &Path) {
+    assert_none(&Report::of(run).faults(run.display()));
+}
+
 #[test]
 fn the_report_of_each_stored_run_agrees_with_itself() {
     let runs = stored_runs();

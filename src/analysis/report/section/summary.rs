@@ -66,7 +66,8 @@ pub(super) fn one_screen(run: &Run, cells: &[MapCell], dir: &str) -> Option<Summ
     }
 
     let table = brief::table(run, featured(run, cells));
-    let lines_max = if table.rows.len() <= WHOLE_ROWS_MAX {
+    // Every library is a row that the reader has asked for.
+    let lines_max = if table.rows.len() <= WHOLE_ROWS_MAX || !run.plan.locks.is_empty() {
         usize::MAX
     } else {
         Summary::LINES_MAX

@@ -2,6 +2,7 @@
 
 mod alone {
     use super::super::{Comparison, file_lock, flashlock, own_adapter};
+    use crate::compare::run::agreement::assert_agrees;
 
     #[test]
     fn every_library_meets_a_killed_and_a_frozen_node() {
@@ -63,6 +64,9 @@ mod alone {
         ] {
             assert!(report.contains(text), "{text}: {report}");
         }
+        assert!(!run.output.contains("Rows omitted"), "{}", run.output);
+        assert_agrees(run.dir.path());
+
         let rule = "stuck.outage_max_ms > 1000000";
         let finished = flashlock(&["report", run.path(), "--fail-if", rule]);
         assert_eq!(finished.code, Some(4), "{}", finished.output);
