@@ -25,7 +25,7 @@ LIBRARIES_RUN ?= run/results/libraries
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
-	@echo 'make compare   Install the servers that the run needs, build, and compare ten designs in five minutes'
+	@echo 'make compare   Install the servers that the run needs, build, and compare ten designs (five minutes after the build)'
 	@echo 'make compare-libraries'
 	@echo '               Compare Redisson, Curator, other lock libraries and ours (needs Maven and Go; LOCKS="redisson curator" selects)'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'

@@ -287,14 +287,29 @@ fn number(cell: &str) -> Option<&str> {
     Some(word).filter(|word| word.ends_with(|last: char| last.is_ascii_digit()))
 }
 
-/// Returns the number of `name` in the first table of a report that has that row and the `column`.
+/// Returns the numbers of a cell in ascending order, and whether it says that a sale did not recover.
+fn outcome(cell: &str) -> (Vec<f64>, bool) {
+    let words = cell.split(|it: char| !it.is_ascii_digit() && it != '.');
+    let mut numbers = Vec::from_iter(words.filter_map(|word| word.parse().ok()));
+    numbers.sort_by(f64::total_cmp);
+    (
+        numbers,
+        cell.contains("o recovery") || cell.contains("未恢复"),
+    )
+}
+
 fn published<'a>(report: &'a str, name: &str, column: &str) -> Option<&'a str> {
+    number(published_cell(report, name, column))
+}
+
+/// Returns the cell of `name` in the first table of a report that has that row and the `column`.
+fn published_cell<'a>(report: &'a str, name: &str, column: &str) -> &'a str {
     let cell = report.split("\n\n").find_map(|block| {
         let rows = table_rows(block);
         let index = rows.first()?.iter().position(|it| *it == column)?;
         Some(rows.iter().find(|row| row[0] == name)?[index])
     });
-    number(cell.unwrap_or_else(|| panic!("the report has no {column} of {name}")))
+    cell.unwrap_or_else(|| panic!("the report has no {column} of {name}"))
 }
 
 /// Returns the rows of a README's two tables of figures, by the name that ends their first cell.
@@ -337,12 +352,23 @@ fn the_readmes_have_the_figures_and_the_chart_of_the_published_libraries() {
     for path in READMES {
         let readme = read(path);
         let [libraries, _] = figure_tables(&readme);
-        assert_eq!(libraries.len(), 8, "{path}");
+        assert_eq!(libraries.len(), 10, "{path}");
         for (name, row) in &libraries {
-            let figures = ["Orders/s", "p99 (ms)", "Outage (s)"]
+            let figures = ["Orders/s", "p99 (ms)", "Outage, process killed (s)"]
                 .map(|column| published(&report, name, column).unwrap());
             assert_eq!(row[2..5], figures, "{path}: {name}");
-            assert_eq!(number(row[5]), published(&report, name, "Lease (s)"));
+            for (index, column) in [
+                (5, "Outage, node killed (s)"),
+                (6, "Outage, node frozen (s)"),
+                (7, "Lease (s)"),
+            ] {
+                let expected = published_cell(&report, name, column);
+                assert_eq!(
+                    outcome(row[index]),
+                    outcome(expected),
+                    "{path}: {column} of {name}"
+                );
+            }
             let bars = [*name, figures[0], figures[1]];
             assert!(charted.windows(3).any(|it| it == bars), "{bars:?}");
         }
