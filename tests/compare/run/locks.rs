@@ -206,7 +206,11 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
     }
 
     for released in ["results", "curves", "ordinary", "map"] {
-        assert!(!run.report[released].to_string().contains("own-1.0"));
+        let rows = run.report[released].as_array().unwrap();
+        assert!(
+            rows.iter().all(|row| row["name"] != "own-1.0"),
+            "{released}"
+        );
     }
     check_regression_rules(&run);
     check_other_rate(&run);
