@@ -119,7 +119,7 @@ fn the_conclusion_counts_round_trips_and_has_a_ratio_only_of_ordinary_transactio
 
 #[test]
 fn the_terminal_shows_one_table_on_one_screen() {
-    for name in ["compare", "mysql", "replicated", "model", "locks"] {
+    for name in ["compare", "mysql", "replicated", "model", "locks-mysql"] {
         let brief = document(&published(name)).brief.unwrap();
         for language in [Language::En, Language::Zh] {
             let screen = flashlock_document::export::terminal::summary(&brief, language);
@@ -133,6 +133,16 @@ fn the_terminal_shows_one_table_on_one_screen() {
                 assert!(screen.contains(row), "{screen}");
             }
         }
+    }
+}
+
+#[test]
+fn the_terminal_shows_every_library_even_beyond_one_screen() {
+    let run = published("locks");
+    let brief = document(&run).brief.unwrap();
+    let screen = flashlock_document::export::terminal::summary(&brief, Language::En);
+    for row in run.libraries() {
+        assert!(screen.contains(&format!("\n  {} ", row.name)), "{screen}");
     }
 }
 
