@@ -7,10 +7,13 @@ mod bed;
 mod claims;
 mod client;
 mod contention;
+#[cfg(feature = "lock-etcd")]
+mod etcd;
 mod faults;
 mod restart;
 mod special;
 mod turns;
+mod zookeeper;
 
 use std::future::Future;
 use std::pin::Pin;

@@ -154,7 +154,8 @@ impl Keeper {
                     retried.ok_or_else(|| self.shared.timeout_error(&self.key.name, options.ttl))?
                 }
                 Err(CallError::Unavailable(source)) => {
-                    if claim.refusals > 0 {
+                    // An earlier request may have queued the claim.
+                    if claim.refusals > 0 || claim.token.is_some() {
                         self.abandon(claim);
                     }
                     return Err(lost_response

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flashlock::lock::backend::Claim;
 use flashlock::lock::database::Database;
 use flashlock::lock::{AcquireError, LockClient, LockGuard, LockName, LockOptions};
 use flashlock_lab::{Lab, Node};
@@ -30,6 +31,18 @@ pub(crate) const SHORT: LockOptions = LockOptions {
     ttl: Duration::from_secs(2),
     ..LONG
 };
+
+/// Returns a claim for calling a backend directly.
+pub(crate) fn new_claim(name: &LockName) -> Claim {
+    Claim {
+        name: name.clone(),
+        owner: format!("{:032x}", rand::random::<u128>()),
+        ttl: LONG.ttl,
+        token: None,
+        key: None,
+        refusals: 0,
+    }
+}
 
 /// The state of the link. Blocked data is delivered when it reopens, like a TCP retransmission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

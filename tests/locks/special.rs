@@ -2,28 +2,21 @@
 
 use std::time::Duration;
 
-use flashlock::lock::backend::{Answer, Backend as _, Claim};
+use flashlock::lock::backend::{Answer, Backend as _};
 use flashlock::lock::zookeeper::ZooKeeper;
 use flashlock::lock::{AcquireError, LockClient, LockOptions, database::Database};
 use sqlx::pool::PoolOptions;
 use tokio::time::{sleep, timeout};
 
 use super::backend::pool;
-use super::bed::{LONG, Link, SHORT, SOON, Testbed};
+use super::bed::{LONG, Link, SHORT, SOON, Testbed, new_claim};
 
 /// ZooKeeper may still have the nodes of a session that the client has abandoned.
 pub(crate) async fn session_that_ended_holds_nothing(bed: Testbed) {
     let new_session = || ZooKeeper::new(&bed.servers.urls[0], "/locks");
     let old = new_session();
     let new = new_session();
-    let mut claim = Claim {
-        name: bed.name.clone(),
-        owner: "0123456789abcdef0123456789abcdef".to_string(),
-        ttl: SHORT.ttl,
-        token: None,
-        key: None,
-        refusals: 0,
-    };
+    let mut claim = new_claim(&bed.name);
     assert!(matches!(old.acquire(&mut claim).await, Ok(Answer::Granted)));
     assert!(old.renew(&claim).await.unwrap());
     assert!(

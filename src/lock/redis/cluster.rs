@@ -16,6 +16,8 @@ use crate::connection::failed_hand_over;
 
 /// The retry delay during a slot migration or failover.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// The host in a redirect to a node that should announce a hostname, but has none.
+const UNKNOWN_HOSTNAME: &str = "?";
 
 /// A lock backend on Redis Cluster. Fencing tokens keep increasing across failovers and slot
 /// migrations, provided that the nodes' clocks are roughly synchronized.
@@ -115,7 +117,8 @@ impl RedisCluster {
             return false;
         }
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        let redirect_target = nodes.redirect_target(error, &self.prefix, self.timeout);
+        let redirect_target =
+            nodes.redirect_target(failed_index, error, &self.prefix, self.timeout);
         let next = redirect_target.unwrap_or((failed_index + 1) % nodes.known.len());
         nodes.slots.insert(slot, next);
         true
@@ -123,17 +126,23 @@ impl RedisCluster {
 }
 
 impl Nodes {
-    /// Returns the index of the node that `error` redirects to. A new node is added with the
-    /// credentials of the first seed.
+    /// Returns the index of the node to which the node `origin` has redirected a request, unless
+    /// `error` names no other node. A new node is added with the credentials of `origin`.
     fn redirect_target(
         &mut self,
+        origin: usize,
         error: &CallError,
         prefix: &str,
         timeout: Duration,
     ) -> Option<usize> {
         let (address, _slot) = server_error(error)?.redirect_node()?;
         let (host, port) = address.rsplit_once(':')?;
-        let info = with_address(&self.known[0].info, host.to_string(), port.parse().ok()?);
+        let origin = &self.known[origin].info;
+        let info = with_address(origin, host.to_string(), port.parse().ok()?);
+        if host == UNKNOWN_HOSTNAME || info.addr() == origin.addr() {
+            return None;
+        }
+
         if let Some(index) = self
             .known
             .iter()
@@ -182,8 +191,9 @@ impl Backend for RedisCluster {
     async fn renew(&self, claim: &Claim) -> Result<bool, CallError> {
         let renewed = on_node!(self, claim, node => node.renew(claim).await);
         let importing = renewed.as_ref().err().and_then(|error| {
+            let (origin, _) = self.node(Slot::for_key(claim.name.escaped()));
             let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-            let index = nodes.redirect_target(error, &self.prefix, self.timeout)?;
+            let index = nodes.redirect_target(origin, error, &self.prefix, self.timeout)?;
             Some(nodes.known[index].redis.clone())
         });
         match importing {

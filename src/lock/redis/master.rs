@@ -141,7 +141,18 @@ fn with_nodelay(url: impl IntoConnectionInfo) -> Result<ConnectionInfo, RedisErr
 }
 
 /// Returns `info` with a different address but the same credentials and TLS settings.
+///
+/// An empty `host` keeps the host of `info`. A cluster node with `cluster-preferred-endpoint-type
+/// unknown-endpoint` names the other nodes in that way.
 pub fn with_address(info: &ConnectionInfo, host: String, port: u16) -> ConnectionInfo {
+    let host = match info.addr() {
+        ConnectionAddr::Tcp(own, _) | ConnectionAddr::TcpTls { host: own, .. }
+            if host.is_empty() =>
+        {
+            own.clone()
+        }
+        _ => host,
+    };
     let address = match info.addr().clone() {
         ConnectionAddr::TcpTls {
             insecure,
