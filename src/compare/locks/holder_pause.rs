@@ -109,8 +109,10 @@ impl HolderPause<'_> {
 
         let mut rival = Box::pin(self.buy_from_survivor(record));
         let answer = timeout(self.pause_max, &mut rival).await.ok();
+        // A request can time out as the lease ends, and its retry then finds the order.
+        let has_order = matches!(answer, Some(Answer::Booked | Answer::Replayed));
         observation.effect = is_held.then(|| Effect {
-            sold: (answer == Some(Answer::Booked)).into(),
+            sold: has_order.into(),
             ..Effect::default()
         });
         record.journal.add(HARNESS, EventKind::Healed);

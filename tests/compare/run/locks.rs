@@ -14,6 +14,12 @@ use crate::service::api::check_schema;
 const BINARY: &str = env!("CARGO_BIN_EXE_flashlock");
 const SMALL: &str = "--blocks 1 --stock 20 --crowd 40 --rtt-ms 0";
 
+/// The buyer who gets the last unit when a lock's holder is paused.
+enum Winner {
+    Paused,
+    Rival,
+}
+
 /// A finished comparison.
 struct Comparison {
     dir: TempDir,
@@ -66,13 +72,9 @@ impl Comparison {
     }
 
     /// Checks that the last unit was sold once, and that the buyer who wrote second was refused.
-    fn check_paused_holder(&self, label: &str, second_holders: f64) {
+    fn check_paused_holder(&self, label: &str, winner: Winner) {
         let name = format!("{label}, holder paused");
         assert_eq!(self.figure("pauses", &name, "confirmed_faults"), 1.0);
-        assert_eq!(
-            self.figure("pauses", &name, "second_holders"),
-            second_holders
-        );
         for invariant in ["S1", "S2", "S7", "L1"] {
             let row = self.row("pauses", &name);
             assert_eq!(row["checks"][invariant]["verdict"], "ok", "{row}");
@@ -84,13 +86,22 @@ impl Comparison {
         });
         let mut journals = journals.filter(|it| it.contains(&format!("\"{label} on ")));
         let journal = journals.next().unwrap();
-        let winner = if second_holders > 0.0 {
-            "rival"
-        } else {
-            "paused"
+
+        // A request that times out as the lease ends may still take the lock, and so may its retry.
+        let has_timed_out = journal.contains(r#""user":"rival","key":0,"answer":"open""#);
+        let (user, sold, grants) = match winner {
+            Winner::Paused => ("paused", 0, 0.0..=0.0),
+            Winner::Rival if has_timed_out => ("rival", 1, 1.0..=2.0),
+            Winner::Rival => ("rival", 1, 1.0..=1.0),
         };
-        let order = format!(r#""user":"{winner}","state":"PENDING_PAYMENT""#);
-        assert!(journal.contains(&order), "{journal}");
+        let second_holders = self.figure("pauses", &name, "second_holders");
+        assert!(grants.contains(&second_holders), "{journal}");
+        for event in [
+            format!(r#""user":"{user}","state":"PENDING_PAYMENT""#),
+            format!(r#""landed":{{"sold":{sold},"#),
+        ] {
+            assert!(journal.contains(&event), "{event} is not in {journal}");
+        }
     }
 
     fn path(&self) -> &str {
@@ -165,7 +176,7 @@ fn every_row_has_a_rate_a_latency_and_an_outage() {
             let verdict = if invariant == "S3" { "not_tried" } else { "ok" };
             assert_eq!(crash["checks"][invariant]["verdict"], verdict, "{crash}");
         }
-        run.check_paused_holder(label, 1.0);
+        run.check_paused_holder(label, Winner::Rival);
     }
     for name in ["own-1.0", "older", "ordinary batch"] {
         let load = format!("{name}, steady");
@@ -283,7 +294,7 @@ fn locks_run_on_mariadb_and_on_each_kind_of_server() {
         let lock = run.row("locks", label);
         assert_eq!(lock["checks"]["L1"]["verdict"], "ok", "{lock}");
         assert!(lock["outage_ms"]["value"].as_f64() > Some(1000.0), "{lock}");
-        run.check_paused_holder(label, 1.0);
+        run.check_paused_holder(label, Winner::Rival);
     }
     assert_eq!(
         run.report["environment"]["lock on-zookeeper"]["tickTime"],
@@ -310,7 +321,7 @@ fn sixteen_buyers_wait_inside_the_library_and_a_double_grant_fails_its_row() {
     assert_eq!(numbers(correct.path(), "waiters").iter().max(), Some(&16));
     // The paused process is replaced. The kernel keeps its lock for as long as it lives.
     assert_eq!(numbers(correct.path(), "pid").len(), 3);
-    run.check_paused_holder("correct", 0.0);
+    run.check_paused_holder("correct", Winner::Paused);
     assert_eq!(run.row("locks", "correct")["verdict"], "ok");
 
     let checks = &run.row("locks", "broken")["checks"];
@@ -460,7 +471,7 @@ mod alone {
             assert_eq!(lock["library"]["is_default_lease"], true, "{lock}");
             let outage_s = lock["outage_ms"]["value"].as_f64().unwrap() / 1e3;
             assert!(outage_s > f64::from(lease_s) / 2.0, "{lock}");
-            run.check_paused_holder(label, 1.0);
+            run.check_paused_holder(label, Winner::Rival);
         }
     }
 }
