@@ -87,14 +87,19 @@ fn refused_by_fence(history: &History) -> usize {
             .sum::<f64>() as usize;
     }
 
-    // A fault scenario starts fresh services and samples their counters once, at the end.
+    fence_rejections_by_process(history).iter().sum::<u64>() as usize
+}
+
+/// Returns how many stock writes fencing rejected in each process that survived a fault scenario.
+/// A scenario starts fresh processes and samples their counters once, at the end.
+pub fn fence_rejections_by_process(history: &History) -> Vec<u64> {
     history
         .events
         .iter()
         .filter(|Event(_, by, _)| by == "stage")
         .filter_map(|Event(_, _, kind)| kind.try_as_work_ref()?.get(FENCE_REJECTIONS))
-        .map(|count| *count as f64)
-        .sum::<f64>() as usize
+        .copied()
+        .collect()
 }
 
 /// Counts the purchases whose last attempt had an indeterminate outcome.

@@ -45,6 +45,47 @@ async function race(page) {
   await audit(page, "oversold");
 }
 
+/** Shows the finished race as if it had ended early, which otherwise takes a minute. */
+async function showUnfinishedRace(page, demo) {
+  const run = await demo.call("demo/runs/race");
+  const [stopped, selling, , control] = run.standings.lanes;
+  Object.assign(stopped, { live_orders: 30, available: 10 });
+  Object.assign(selling, { live_orders: 30, available: 10, verdict: null });
+  Object.assign(control, { live_orders: 30, available: 35 });
+  await page.route("**/demo/runs/race", (route) => route.fulfill({ json: run }));
+
+  for (const verdict of [null, "ok"]) {
+    control.verdict = verdict;
+    await page.reload();
+    await see(page, "Stopped before selling out");
+    const unsafe = await page.locator(".lanes .verdict.bad .badge").allTextContents();
+    assert.deepEqual(unsafe, ["Stock count too high by 25"]);
+  }
+  await audit(page, "lost-updates");
+
+  await press(page, "中文");
+  await see(page, "库存计数虚高 25 件");
+  await audit(page, "lost-updates-zh");
+}
+
+async function injectFaultAfterRead(page) {
+  const fault = page.getByLabel("Fault", { exact: true });
+  await fault.selectOption("Process pauses after the read");
+  await page.locator('[name=scenario][value$=".lease.read"]').check();
+  await press(page, "Inject fault");
+  await see(page, "holder_pause.redis-set-nx.fence.read");
+  const cards = await page.locator(".verdict").allTextContents();
+  const cardOf = (guard) => cards.find((text) => text.includes(`.${guard}.read`));
+  assert.match(cardOf("fence"), /Reads stock.*Fault ends.*Stale write rejected/s);
+  assert.doesNotMatch(cardOf("none"), /Stale write rejected/);
+  assert.doesNotMatch(cardOf("lease"), /Stale write rejected/);
+  await audit(page, "fault-after-read");
+
+  await press(page, "中文");
+  await see(page, "过期写入被拒绝");
+  await audit(page, "fault-after-read-zh");
+}
+
 async function injectFault(page) {
   await press(page, "Inject fault");
   await see(page, /The run (has finished|failed)/);
@@ -133,8 +174,14 @@ async function interrupt(demo) {
 test("the demo", async (t) => {
   const demo = await Flashlock.start(t, "demo");
   await t.test("oversells only in the no-lock lane", () => visit(demo.url, {}, race));
+  await t.test("marks a lane that loses updates before it oversells", () =>
+    visit(demo.url, {}, (page) => showUnfinishedRace(page, demo)),
+  );
   await t.test("rejects a stale write only with a fence", () =>
     visit(`${demo.url}#/break`, {}, injectFault),
+  );
+  await t.test("shows the rejection of a write that follows the fault", () =>
+    visit(`${demo.url}#/break`, {}, injectFaultAfterRead),
   );
   await t.test("reproduces and fixes an incident", () =>
     visit(`${demo.url}#/incidents`, {}, runIncident),

@@ -6,7 +6,7 @@ use flashlock_document::timeline::{Action, Process, Step, Timeline};
 use flashlock_lab::proxy::ABORTED;
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::history::History;
-use flashlock_trial::impact::struck;
+use flashlock_trial::impact::{fence_rejections_by_process, struck};
 use flashlock_trial::journal::{self, Answer, Event, EventKind, StockWrite};
 
 use super::fault::ScenarioId;
@@ -188,14 +188,30 @@ impl Builder<'_> {
         self.add(start, Process::Victim, Action::FaultStart);
         self.add(end, Process::Victim, Action::FaultEnd);
 
-        // The scenario's note starts with the result of the held statement. At the point `book`,
-        // no row is updated because the order is a duplicate.
-        let is_rejected = self
-            .history
-            .fault()
-            .is_some_and(|note| note.starts_with(NO_ROW_UPDATED) || note.starts_with(ABORTED));
-        if is_rejected && self.scenario.point != "book" {
+        if self.is_victims_write_rejected() {
             self.add(end, Process::Victim, Action::RejectedWrite);
+        }
+    }
+
+    fn is_victims_write_rejected(&self) -> bool {
+        match self.scenario.point {
+            // The write follows the held statement, so only the victim's counter records its result.
+            "read" => self.victims_fence_rejections() > 0,
+            // No row is updated here because the order is a duplicate.
+            "book" => false,
+            // The scenario's note starts with the result of the held statement.
+            _ => self
+                .history
+                .fault()
+                .is_some_and(|note| note.starts_with(NO_ROW_UPDATED) || note.starts_with(ABORTED)),
+        }
+    }
+
+    /// The journal has the counters of the victim and then of the rival, unless one of them has exited.
+    fn victims_fence_rejections(&self) -> u64 {
+        match fence_rejections_by_process(self.history)[..] {
+            [victim, _rival] => victim,
+            _ => 0,
         }
     }
 }

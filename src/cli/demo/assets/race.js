@@ -90,19 +90,32 @@ function laneCard(lane) {
     definitions("facts", {
       [t("race-orders")]: formatNumber(lane.live_orders),
       [t("race-left")]: formatNumber(lane.available),
-      [t("race-lost")]: formatNumber(lane.live_orders + lane.available - lane.stock),
+      [t("race-lost")]: formatNumber(lostUpdates(lane)),
       [t("order-rate")]: formatNumber(Math.round(lane.orders_per_s)),
     }),
   );
 }
 
 /**
+ * Counts the orders whose deduction another purchase has overwritten.
+ *
+ * @param {Lane} lane
+ */
+function lostUpdates({ live_orders, available, stock }) {
+  return live_orders + available - stock;
+}
+
+/**
  * @param {Lane} lane
  * @returns {{ tone: Tone, label: string }}
  */
-function laneStatus({ live_orders, stock, verdict }) {
+function laneStatus(lane) {
+  const { live_orders, stock, verdict } = lane;
   if (live_orders > stock) {
     return { tone: "bad", label: t("oversold", { units: live_orders - stock }) };
+  }
+  if (lostUpdates(lane) > 0) {
+    return { tone: "bad", label: t("race-inflated", { units: lostUpdates(lane) }) };
   }
   if (verdict === null) {
     return { tone: "accent", label: t("race-selling") };

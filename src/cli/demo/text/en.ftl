@@ -23,6 +23,7 @@ race-left = Stock count
 race-lost = Lost updates
 race-selling = Selling
 race-exact = Sold exactly its stock
+race-inflated = Stock count too high by { $units }
 race-unsold = Stopped before selling out
 race-inconclusive = Inconclusive
 race-chart = Sales over time

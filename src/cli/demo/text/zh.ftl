@@ -23,6 +23,7 @@ race-left = 库存计数
 race-lost = 丢失的更新
 race-selling = 销售中
 race-exact = 恰好售完
+race-inflated = 库存计数虚高 { $units } 件
 race-unsold = 未售完即停止
 race-inconclusive = 无法判定
 race-chart = 销量随时间的变化
