@@ -14,6 +14,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot reach its database, so it cannot commit orders"
+      - alert: FlashlockWritesFailing
+        expr: flashlock_database_writes_failing == 1
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: "The database keeps refusing writes: see /readyz on {{ $labels.instance }}"
       # The gauge rises one minute before a sale opens, so the alert must fire quickly.
       - alert: FlashlockGateNotFilled
         expr: flashlock_gates_not_ready > 0

@@ -6,6 +6,7 @@ tests:
     input_series:
       - {series: 'up{job="flashlock", instance="a"}', values: "1x12 0x12"}
       - {series: 'flashlock_database_up{instance="a"}', values: "1x12 0x12"}
+      - {series: 'flashlock_database_writes_failing{instance="a"}', values: "0x12 1x12"}
       - {series: 'flashlock_gates_not_ready{instance="a"}', values: "0x12 2x12"}
       - {series: 'flashlock_stock_corrections_total{instance="a"}', values: "0x12 1x12"}
       - {series: 'flashlock_fence_generations_total{instance="a"}', values: "0x12 1x12"}
@@ -25,6 +26,12 @@ tests:
       - {<<: *quiet, alertname: FlashlockUnreadableRows}
       - {<<: *quiet, alertname: FlashlockJobStalled}
       - {<<: *quiet, alertname: FlashlockDataAtRisk}
+      - {<<: *quiet, alertname: FlashlockWritesFailing}
+      - eval_time: 100s
+        alertname: FlashlockWritesFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations: {summary: "The database keeps refusing writes: see /readyz on a"}
       - eval_time: 100s
         alertname: FlashlockDataAtRisk
         exp_alerts:

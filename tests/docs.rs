@@ -7,7 +7,10 @@ use std::process::Command;
 
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::StrategyKind;
+use serde_json::json;
 use strum::{IntoEnumIterator, VariantNames};
+
+use crate::service::shop::Shop;
 
 pub fn read(path: impl AsRef<Path>) -> String {
     read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.as_ref().display()))
@@ -401,6 +404,68 @@ fn the_readmes_have_the_figures_of_the_published_strategies() {
                 let expected = published(&report, name, column);
                 assert_eq!(number(row[index]), expected, "{path}: {column} of {name}");
             }
+        }
+    }
+}
+
+/// The README's table has seven strategies, and `docs/strategies.md` cites its report for the others.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_api_has_the_figures_of_the_published_strategies() {
+    const REPORT: &str = "docs/results/replicated/report.md";
+    let shop = Shop::open("sqlite", 1, "").await;
+    let response = shop.get(0, "/v1/strategies").await;
+    let strategies = response.body.as_array().unwrap();
+    let report = read(REPORT);
+    let readme = read("README.md");
+    let [_, classic] = figure_tables(&readme);
+    let parse = |printed: Option<&str>| printed.map(|it| it.replace(',', "").parse().unwrap());
+    let (_, latencies) = report.split_once("| Latency at ").unwrap();
+    let (buyers_per_s, latencies) = latencies.split_once(' ').unwrap();
+    let latencies = table_rows(latencies.split_once("\n\n").unwrap().0);
+    assert_eq!(strategies.len(), StrategyKind::iter().count());
+
+    for strategy in strategies {
+        let name = strategy["name"].as_str().unwrap();
+        if name == "no-lock" {
+            assert_eq!(strategy.get("published"), None);
+            continue;
+        }
+        let printed = match classic.get(name) {
+            Some(row) => [2, 3, 5, 6].map(|index| number(row[index])),
+            None => {
+                let latency = latencies.iter().find(|row| row[0] == name);
+                let rate = published(&report, name, "Unbatched, Orders/s");
+                [rate, latency.map(|row| row[2]), None, None]
+            }
+        };
+        let figures = &strategy["published"];
+        let served = [
+            "orders_per_s",
+            "p99_ms",
+            "process_outage_s",
+            "node_outage_s",
+        ]
+        .map(|field| figures.get(field).map(|it| it.as_f64().unwrap()));
+        assert_eq!(
+            served,
+            printed.map(parse),
+            "{name}: run docs/results/rates.sh"
+        );
+
+        let conditions = &figures["conditions"];
+        assert_eq!(conditions["report"], REPORT);
+        assert_eq!(conditions["database"], "postgres");
+        assert_eq!(conditions["replicated"], true);
+        assert_eq!(conditions["batch_max"], 1);
+        let load = printed[1].map(|_| buyers_per_s.parse::<u32>().unwrap());
+        assert_eq!(conditions["p99_buyers_per_s"], json!(load), "{name}");
+        let delay = conditions["round_trip_ms"].as_f64().unwrap();
+        let processor = conditions["processor"].as_str().unwrap();
+        for words in [
+            format!(" {delay} ms added to each round trip"),
+            format!(" {processor}, {} shared cores", conditions["cores"]),
+        ] {
+            assert!(report.contains(&words), "{name}: {words}");
         }
     }
 }

@@ -4,7 +4,8 @@
 #        publish.sh --check    only check that nothing but generated results has changed
 set -euo pipefail
 
-changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results' ':/!src/analysis/run/published.json')
+changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results' \
+  ':/!src/analysis/run/published.json' ':/!src/service/domain/strategy/published.json')
 if [ -n "$changes" ]; then
   printf 'A published result names its commit, so commit these changes first:\n%s\n' "$changes" >&2
   exit 1

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Extracts what `flashlock advise` needs from the published reports, into the file that is built in.
+# Extracts what `flashlock advise` and `GET /v1/strategies` need from the published reports, into the
+# two files that are built in.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -30,3 +31,43 @@ jq -cs '
       + (.ordinary + .spike + .map_checks | rows(true))
     )
   } | .environment.matrix.scenarios = (.faults | length | tostring))' {compare,mysql,replicated,replicated-mysql}/report.json | sed 's/},{"/},\n{"/g' >../../src/analysis/run/published.json
+
+# Only the replicated run has outages, and it has the rate of every strategy but the control.
+jq -S --arg report docs/results/replicated/report.md '
+  def rounded($scale): . * $scale | round / $scale;
+  def as_printed: rounded(if . >= 100 then 1 elif . >= 10 then 10 else 100 end);
+  def without_nulls: del(.[] | nulls);
+
+  . as $run
+  | [.results[] | select(.trial.batch_max == 1 and .trial.booking == "sync" and .figures.selling_rate_per_s)]
+  # The guard "fence", which is the default, sorts before the others.
+  | group_by(.trial.strategy) | map(min_by(.trial.guard))
+  | map(
+    . as $row
+    | first(($run.latency[] | select(.name == $row.name + ", steady")), null) as $steady
+    | def outage($fault): first(
+        ($run.faults[]
+          | select(.landed[1] and (.cell.name | startswith("\($fault).\($row.trial.strategy).\($row.trial.guard).")))
+          | .figures.longest_gap_ms.value / 1000 | rounded(10)),
+        null
+      );
+    {
+      key: .trial.strategy,
+      value: {
+        orders_per_s: (.figures.selling_rate_per_s.value | as_printed),
+        p99_ms: ($steady.figures.steady_p99_ms.value | if . then as_printed else null end),
+        process_outage_s: outage("process_loss"),
+        node_outage_s: outage("node_loss"),
+        conditions: {
+          database: .trial.database,
+          replicated: $run.plan.replicated,
+          round_trip_ms: .trial.rtt_ms,
+          batch_max: .trial.batch_max,
+          p99_buyers_per_s: $steady.trial.rate,
+          cores: ($run.environment.machine.cores | tonumber),
+          processor: $run.environment.machine.cpu,
+          report: $report
+        } | without_nulls
+      } | without_nulls
+    }
+  ) | from_entries' replicated/report.json >../../src/service/domain/strategy/published.json

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 use flashlock_service::config::{Config, Servers};
-use flashlock_service::diagnosis::{Check, Report, Status, UntestedDatabase, check_schema};
+use flashlock_service::diagnosis::{
+    Check, Report, Status, UntestedDatabase, check_schema, check_writes,
+};
 use flashlock_service::strategy::Instruments;
 
 const EXIT_CHECK_FAILED: i32 = 1;
@@ -60,8 +62,11 @@ impl Doctor {
 
 /// Adds the checks that a running service does not repeat.
 async fn complete_database_report(url: &str, report: &mut Report) {
-    if is_reachable(report) {
+    if has_passed(report, Check::Connectivity) {
         check_schema(url, report).await;
+        if has_passed(report, Check::Schema) && has_passed(report, Check::Permissions) {
+            check_writes(url, report).await;
+        }
     } else if !has_version(report)
         && let Some(database) = UntestedDatabase::detect(url).await
     {
@@ -75,9 +80,9 @@ fn has_version(report: &Report) -> bool {
     findings.any(|finding| finding.check == Check::Version)
 }
 
-fn is_reachable(report: &Report) -> bool {
+fn has_passed(report: &Report, check: Check) -> bool {
     let mut findings = report.findings.iter();
-    findings.any(|finding| finding.check == Check::Connectivity && finding.status == Status::Ok)
+    findings.any(|finding| finding.check == check && finding.status == Status::Ok)
 }
 
 fn print(server: &str, report: &Report) {

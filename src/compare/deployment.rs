@@ -421,8 +421,8 @@ fn from_config(kind: &ServerKind) -> io::Result<Variable> {
         );
         io::Error::other(message)
     };
-    Ok((
-        kind.option,
-        std::env::var(kind.option).map_err(|_unset| missing())?,
-    ))
+    let url = std::env::var(kind.option)
+        .ok()
+        .filter(|url| !url.is_empty());
+    Ok((kind.option, url.ok_or_else(missing)?))
 }

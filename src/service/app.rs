@@ -2,6 +2,7 @@
 //!
 //! The stages of a sale are `limit`, `deduplicate`, `reserve`, `deduct`, `outbox`, `payments`, `restock` and
 //! `reconcile`. `purchase` takes a request through the first four, and `waiting` decides who waits and who is refused.
+//! `results` reports how a sale has performed.
 
 mod batch;
 mod deduct;
@@ -16,6 +17,7 @@ mod reads;
 mod reconcile;
 mod reserve;
 mod restock;
+mod results;
 mod sale;
 mod stalls;
 mod timer;
@@ -42,6 +44,7 @@ pub(crate) use reads::traffic::Traffic;
 pub(crate) use reconcile::Reconciliation;
 pub(crate) use reconcile::oversell::Oversold;
 pub(crate) use restock::change::ChangeRequest;
+pub(crate) use results::report::Performance;
 use sale::OpenSale;
 pub(crate) use waiting::options::QueueOptions;
 
@@ -82,6 +85,9 @@ pub struct App {
     /// The current activities with async booking.
     queued_sales: Mutex<Vec<Arc<OpenSale>>>,
     handler: Box<dyn purchase::Handler>,
+    recorders: results::Recorders,
+    result_writer: tokio::sync::Mutex<results::Writer>,
+    result_readers: results::Readers,
 }
 
 impl App {
@@ -113,6 +119,9 @@ impl App {
             queue_options: QueueOptions::default(),
             consumer_name: Some(Uuid::now_v7().to_string()),
             queued_sales: Mutex::default(),
+            recorders: results::Recorders::default(),
+            result_writer: tokio::sync::Mutex::default(),
+            result_readers: results::Readers::default(),
             relay: relay.map(tokio::sync::Mutex::new),
         }
     }
@@ -264,8 +273,9 @@ impl App {
             );
             (stall.activity, alarm)
         });
-        let url_file = self.store.connector().alarm();
-        let stalls = stalls.chain(url_file.map(|alarm| (Uuid::nil(), alarm)));
+        let database = [self.store.write_alarm(), self.store.connector().alarm()];
+        let database = database.into_iter().flatten();
+        let stalls = stalls.chain(database.map(|alarm| (Uuid::nil(), alarm)));
         let others = [self.stuck_order_alarms(), self.durability_alarms()].concat();
         for (activity, alarm) in others.into_iter().chain(stalls) {
             alarms

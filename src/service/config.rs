@@ -1,6 +1,7 @@
 //! The options of `flashlock serve`.
 
 mod connect;
+mod empty;
 mod proxy;
 mod removed;
 mod secret;
@@ -18,6 +19,7 @@ use crate::auth::{Scope, Tokens};
 use crate::sink::DEFAULT_STREAM_MAX;
 use crate::strategy::Flaw;
 pub use crate::strategy::Servers;
+pub(crate) use empty::is_set;
 pub use proxy::DEFAULT_KEEP_ALIVE_S;
 pub(crate) use proxy::{BasePath, ProxyOptions};
 pub use removed::refuse_removed_variables;

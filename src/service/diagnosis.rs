@@ -1,7 +1,7 @@
 //! Checks whether each configured server can do its job. `flashlock doctor` runs the checks once,
 //! and the service repeats them for `/readyz`.
 //!
-//! No check takes a lock or stores data, so they are safe during a sale.
+//! No check stores data or keeps a lock beyond one request, so they are safe during a sale.
 
 mod amqp;
 mod data_loss;
@@ -15,6 +15,7 @@ mod report;
 mod semi_sync;
 mod standby;
 mod untested;
+mod writes;
 mod zookeeper;
 
 pub(crate) use self::data_loss::Risk;
@@ -25,4 +26,5 @@ pub(crate) use self::monitor::Monitor;
 pub(crate) use self::redis::{RedisProbe, RedisUse, is_cluster_node};
 pub use self::report::{Check, Report, Status};
 pub use self::untested::UntestedDatabase;
+pub use self::writes::check_writes;
 pub(crate) use self::zookeeper::ZooKeeperProbe;

@@ -6,4 +6,6 @@ pub mod error;
 mod id;
 pub mod order;
 mod order_state;
+pub(crate) mod outcome;
 pub mod strategy;
+pub(crate) mod time;

@@ -20,6 +20,7 @@ mod page;
 mod payment;
 mod peer;
 mod problem;
+mod results;
 mod serve;
 mod shortcut;
 mod strategy;
@@ -64,11 +65,15 @@ pub(crate) fn router(
 
     let require =
         |scope| middleware::from_fn_with_state((Arc::clone(&access), scope), access::check);
-    let caller_routes = caller_routes().merge(extra.into());
+    let count_shed = middleware::from_fn_with_state(Arc::clone(&app), results::count_shed_purchase);
+    let caller_routes = caller_routes()
+        .merge(extra.into())
+        .route_layer(require(Scope::Caller))
+        .route_layer(count_shed);
 
     Router::new()
         .merge(operator_routes().route_layer(require(Scope::Operator)))
-        .merge(caller_routes.route_layer(require(Scope::Caller)))
+        .merge(caller_routes)
         .merge(payment_routes().route_layer(require(Scope::Payment)))
         .merge(
             public_routes()
@@ -120,6 +125,7 @@ fn operator_routes() -> Routes {
         .routes(routes!(order::search))
         .routes(routes!(overview::read).layer(Extension(overview::Cache::default())))
         .routes(routes!(ledger::read))
+        .routes(routes!(results::read))
         .routes(routes!(payment::refund))
         .routes(routes!(dead_letter::list))
         .routes(routes!(dead_letter::replay))

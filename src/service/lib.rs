@@ -2,7 +2,7 @@
 //!
 //! `serve` and `config` wire it together. A request then passes through `http`, `app` and
 //! `strategy` to `gate` (admission in Redis) and `store` (the database). `sink` delivers events.
-//! [`domain`] has the rules of a sale, without I/O.
+//! [`domain`] has the rules of a sale, without I/O, and `tally` measures how each sale performs.
 //!
 //! Start at [`serve::run`], or at `app/purchase.rs` for one purchase. The service knows nothing of the
 //! tools that test it, apart from the [`Instruments`](strategy::Instruments) that it receives at startup.
@@ -26,4 +26,5 @@ pub mod serve;
 mod sink;
 pub mod store;
 pub mod strategy;
+mod tally;
 pub mod tls;

@@ -6,7 +6,7 @@ use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::config::LogFormat;
+use crate::config::{LogFormat, is_set};
 use crate::request_log::{self, WithRequest};
 
 /// While the log's reader is stalled, this many lines are buffered and later ones are dropped.
@@ -27,8 +27,10 @@ pub fn start_buffered(format: LogFormat) -> WorkerGuard {
 /// Logs what `RUST_LOG` selects. Panics are logged too, within the span of the request that caused
 /// them.
 pub fn start(format: LogFormat, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
-    let filter =
-        EnvFilter::try_from_default_env().unwrap_or_else(|_unset| EnvFilter::new("flashlock=info"));
+    let filter = EnvFilter::try_from_default_env()
+        .ok()
+        .filter(|_| is_set(EnvFilter::DEFAULT_ENV))
+        .unwrap_or_else(|| EnvFilter::new("flashlock=info"));
     // A directive that names a span needs that span in advance.
     if !filter.to_string().contains('[') {
         request_log::defer_spans();

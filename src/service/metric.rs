@@ -3,7 +3,11 @@
 //! A histogram's name ends with its unit, which selects its buckets. Labels must have low
 //! cardinality.
 
+mod purchases;
+
 use metrics::{describe_counter, describe_gauge, describe_histogram};
+
+pub(crate) use self::purchases::count_purchase;
 
 /// Defines a constant with the name of each metric, and [`describe`].
 macro_rules! declare {
@@ -28,6 +32,10 @@ declare! {
     PURCHASES = describe_counter(
         "flashlock_purchases_total",
         "Purchases by strategy and outcome (booked, accepted, replayed or a problem type)."
+    );
+    PURCHASE_DURATION_SECONDS = describe_histogram(
+        "flashlock_purchase_duration_seconds",
+        "Purchase latency by strategy and outcome."
     );
     ORDERS_CLOSED = describe_counter(
         "flashlock_orders_closed_total",
@@ -108,6 +116,10 @@ declare! {
     DATABASE_UP = describe_gauge(
         "flashlock_database_up",
         "1 if this process can reach the database, otherwise 0."
+    );
+    DATABASE_WRITES_FAILING = describe_gauge(
+        "flashlock_database_writes_failing",
+        "1 if the database responds but keeps refusing writes of this process, otherwise 0."
     );
     PROCESS_START_TIME_SECONDS = describe_gauge(
         "process_start_time_seconds",

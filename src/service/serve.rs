@@ -119,6 +119,9 @@ pub fn run(
             http::serve(listener, handlers, connections, keep_alive, stop.clone()).await;
             app.tasks.close();
             app.tasks.wait().await;
+            if let Err(error) = app.save_results().await {
+                tracing::warn!(%error, "the last purchases are missing from their sales' results");
+            }
         };
         tokio::select! {
             () = serving => tracing::info!("shutdown complete"),

@@ -25,6 +25,7 @@ mod gate;
 mod isolation;
 mod ledger;
 mod migration;
+mod movements;
 mod order;
 mod outbox;
 mod page;
@@ -33,6 +34,7 @@ mod places;
 mod pool;
 mod primary;
 mod rate;
+mod results;
 mod retention;
 mod script;
 mod settings;
@@ -44,6 +46,7 @@ mod transaction;
 mod transition;
 mod unreadable;
 mod url_file;
+mod write_failures;
 
 use std::sync::Arc;
 
@@ -64,10 +67,11 @@ pub(crate) use cluster::MultiWriter;
 pub use column::text;
 use column::{json, parse, time, time_or_null};
 pub use connector::Connector;
+pub(crate) use connector::within;
 pub use dialect::{Dialect, Statement};
 use dialect::{Repeatable, Template, to_json};
 pub(crate) use dialect::{bind_all, placeholders};
-pub(crate) use error::may_be_limit;
+pub(crate) use error::{STORAGE, may_be_limit, of_response};
 pub(crate) use event::EVENT_TYPES;
 pub use event::EventRow;
 pub(crate) use fence::{FencedRows, StockRead};
@@ -75,6 +79,7 @@ pub(crate) use gate::GateView;
 pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub use migration::Migrator;
 pub(crate) use migration::OpenError;
+pub(crate) use movements::{Movement, Movements};
 pub(crate) use order::OrdersOf;
 pub(crate) use outbox::{ClaimedEvent, EVENT_LEASE, REJECTIONS_MAX};
 pub(crate) use outbox::{DeadLetter, Event};
@@ -87,6 +92,7 @@ use pool::Pool;
 pub use pool::STATEMENT_MAX;
 pub(crate) use primary::Layout;
 pub use primary::Role;
+pub(crate) use results::{Record, RecordUpdate, ShareId, StoredRecord};
 pub use script::Literal;
 pub(crate) use settings::READER_VERSION;
 pub use stock::Fence;
@@ -96,6 +102,7 @@ pub(crate) use ticket::{Ticket, Tickets};
 pub(crate) use transaction::{TRANSACTION_MAX, Tx};
 pub(crate) use transition::Written;
 use unreadable::{Decoder, Reports};
+use write_failures::WriteKind;
 
 /// A handle to the database. Clones share one connection pool.
 #[derive(Debug, Clone)]
@@ -225,7 +232,11 @@ impl Store {
     async fn execute(&self, statement: Statement) -> Result<u64, Refusal> {
         if self.dialect != Dialect::Sqlite {
             let _permit = self.workload_permit().await?;
-            return self.pool.get().await?.execute(statement).await;
+            let mut connection = self.pool.get().await?;
+            connection.write = Some(self.write_kind());
+            let changed = connection.execute(statement).await?;
+            connection.confirm_write();
+            return Ok(changed);
         }
         let mut tx = self.begin().await?;
         let changed = tx.execute(statement).await?;
@@ -234,8 +245,22 @@ impl Store {
     }
 
     /// Runs a single write with a `RETURNING` clause on PostgreSQL.
-    async fn execute_returning(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
+    async fn execute_returning(
+        &self,
+        kind: WriteKind,
+        statement: Statement,
+    ) -> Result<Vec<AnyRow>, Refusal> {
         let _permit = self.workload_permit().await?;
-        self.pool.get().await?.rows(statement).await
+        let mut connection = self.pool.get().await?;
+        connection.write_returning(kind, statement).await
+    }
+
+    /// Returns the kind of this handle's writes, apart from its claims of fences and leases.
+    fn write_kind(&self) -> WriteKind {
+        match self.workload {
+            _ if !self.tickets.0.is_empty() => WriteKind::Purchase,
+            Some(Workload::Payment(_)) => WriteKind::Payment,
+            Some(Workload::Stock(_)) | None => WriteKind::Other,
+        }
     }
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use sqlx::{Connection, SqliteConnection};
 use strum::VariantNames;
 
+use super::change::patch;
 use super::edge::{Service, WITH_TOKENS};
 use super::shop::{Shop, text};
 
@@ -30,6 +31,7 @@ const OPERATIONS: &[&str] = &[
     "post /v1/activities/{id}/pause pause-activity",
     "get /v1/activities/{id}/reconciliation read-reconciliation",
     "post /v1/activities/{id}/reconciliation reconcile-activity",
+    "get /v1/activities/{id}/results read-results",
     "post /v1/activities/{id}/resume resume-activity",
     "get /v1/orders list-orders-of-user",
     "get /v1/orders/search search-orders",
@@ -135,6 +137,7 @@ impl Api {
         let schema = &described["content"][media]["schema"];
         let content = serde_json::from_str(&content).unwrap_or(json!(content));
         self.check(schema, &content, &context);
+        assert_times_have_three_decimals(&content);
         if let Some(problem) = content["type"]
             .as_str()
             .and_then(|it| it.strip_prefix("/problems/"))
@@ -176,6 +179,15 @@ impl Api {
         let mut schema = schema.clone();
         schema["components"] = self.document["components"].clone();
         check_schema(schema, value, context);
+    }
+}
+
+/// Checks every time in `value`, including those within sentences.
+fn assert_times_have_three_decimals(value: &Value) {
+    for word in value.to_string().split(['"', ' ', ',', ';', '(', ')']) {
+        if let Ok(time) = word.parse::<jiff::Timestamp>() {
+            assert_eq!(word, format!("{time:.3}"), "{value}");
+        }
     }
 }
 
@@ -330,6 +342,8 @@ async fn requests_and_responses_match_the_document() {
     }
     api.call(&format!("GET /v1/activities/{id}/ledger"), "", Value::Null)
         .await;
+    api.call(&format!("GET /v1/activities/{id}/results"), "", Value::Null)
+        .await;
     let refunds = api.call("GET /v1/refunds", "", Value::Null).await;
     api.call(
         &format!("POST /v1/refunds/{}/done", text(&refunds["items"][0]["id"])),
@@ -420,6 +434,61 @@ async fn requests_and_responses_match_the_document() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_time_on_a_whole_second_has_three_decimals() {
+    let shop = Shop::open("sqlite", 1, "--without-jobs").await;
+    let mut api = Api::new(&shop).await;
+    let later = json!({"opens_at": "2999-01-01T08:00:00+08:00"});
+    let scheduled = &shop.create("db-version", &[("tea", 1)], later).await;
+    let early = shop.click(0, scheduled, "ann", "1", "tea").await.body;
+    assert_eq!(early["opens_at"], "2999-01-01T00:00:00.000Z");
+    assert_times_have_three_decimals(&early);
+    shop.set(0, scheduled, "close").await;
+    let late = shop.click(0, scheduled, "ann", "1", "tea").await.body;
+    assert_eq!(late["closes_at"], "2999-01-02T00:00:00.000Z");
+    assert_times_have_three_decimals(&late);
+
+    let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
+    let order = &shop.buy(0, activity, "ann", "1", "tea").await.id();
+    shop.execute("UPDATE orders SET created_at = 1000, pay_deadline = 9000000000000")
+        .await;
+    shop.cancel(0, order, "ann").await;
+    shop.pay(0, order, "ann", "1").await;
+    patch(
+        &shop,
+        activity,
+        "1",
+        &json!({"add": [{"sku": "tea", "units": 1}]}),
+    )
+    .await;
+    for update in [
+        "UPDATE orders SET closed_at = 2500",
+        "UPDATE payment SET created_at = 3000",
+        "UPDATE correction SET created_at = 4000",
+        "UPDATE outbox SET next_at = NULL",
+    ] {
+        shop.execute(update).await;
+    }
+
+    for (path, time) in [
+        ("overview", "2999-01-01T00:00:00.000Z"),
+        (&format!("orders/{order}"), "1970-01-01T00:00:02.500Z"),
+        ("refunds", "1970-01-01T00:00:03.000Z"),
+        (
+            &format!("activities/{activity}/ledger"),
+            "1970-01-01T00:00:01.000Z",
+        ),
+        (
+            &format!("activities/{activity}/reconciliation"),
+            "1970-01-01T00:00:04.000Z",
+        ),
+        ("outbox/dead", "1970-01-01T00:00:01.000Z"),
+    ] {
+        let body = api.call(&format!("GET /v1/{path}"), "", Value::Null).await;
+        assert!(body.to_string().contains(time), "{path}: {body}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn defaults_and_bounds_are_as_described() {
     let shop = Shop::open("postgres", 1, "").await;
     let document = shop.get(0, "/openapi.json").await.body;
@@ -493,6 +562,7 @@ async fn metrics_count_what_happened() {
     for line in [
         r#"flashlock_purchases_total{strategy="db-unique-insert",outcome="booked"} 1"#,
         r#"flashlock_purchases_total{strategy="db-unique-insert",outcome="sold-out"} 1"#,
+        r#"flashlock_purchase_duration_seconds_count{strategy="db-unique-insert",outcome="booked"} 1"#,
         concat!(
             "flashlock_http_request_duration_seconds_count",
             r#"{route="/v1/activities/{id}/orders",method="POST",status="409"} 1"#
@@ -551,6 +621,34 @@ async fn the_sale_in_the_readme_runs() {
         .expect("a database");
     let available = sqlx::query_scalar::<_, i64>("SELECT available FROM activity_sku");
     assert_eq!(available.fetch_one(&mut database).await.expect("a row"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_two_sales_in_the_readmes_print_their_results() {
+    let [english, chinese] = ["README.md", "README.zh.md"].map(crate::docs::read);
+    let calls = crate::docs::code_block_with(&english, "sh", "/results");
+    assert_eq!(
+        calls,
+        crate::docs::code_block_with(&chinese, "sh", "/results")
+    );
+
+    let service = Service::start(WITH_TOKENS, &[]).await;
+    let calls = calls.replace("127.0.0.1:8080", &service.address.to_string());
+    let output = Command::new("bash")
+        .args(["-c", &calls])
+        .current_dir(&service.dir)
+        .output()
+        .expect("bash and curl");
+    let printed = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+    let sales = Vec::from_iter(printed.map(Result::unwrap));
+
+    assert_eq!(sales.len(), 2, "{output:?}");
+    for sale in &sales {
+        assert_eq!(sale["latency_ms"]["winners"]["count"], 100, "{sale}");
+        assert_eq!(sale["latency_ms"]["losers"]["count"], 200, "{sale}");
+        assert!(sale["speed"]["time_to_sell_out_s"].is_number(), "{sale}");
+    }
+    assert!(sales[1]["contention"]["lock_wait_ms"].is_object());
 }
 
 /// `make test` installs both linters if npm is available.

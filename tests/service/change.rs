@@ -36,8 +36,8 @@ async fn a_key_applies_its_whole_change_once() {
             )
             .await;
         let add = |sku: &str, units: i64| json!([{"sku": sku, "units": units}]);
-        let first = json!({"closes_at": "2998-01-01T00:00:00Z", "add": add("tea", 50)});
-        let second = json!({"closes_at": "2999-01-01T00:00:00Z"});
+        let first = json!({"closes_at": "2998-01-01T00:00:00.000Z", "add": add("tea", 50)});
+        let second = json!({"closes_at": "2999-01-01T00:00:00.000Z"});
         for (key, body) in [("k1", &first), ("k2", &second), ("k1", &first)] {
             assert_eq!(
                 patch(shop, activity, key, body).await.status,
@@ -105,7 +105,7 @@ async fn a_retry_completes_an_interrupted_change() {
         .unwrap();
 
     let add = json!([{"sku": "cup", "units": 1}, {"sku": "tea", "units": 1}]);
-    let change = json!({"closes_at": "2999-01-01T00:00:00Z", "add": add});
+    let change = json!({"closes_at": "2999-01-01T00:00:00.000Z", "add": add});
     assert_eq!(
         shop.send(
             Method::PATCH,
@@ -237,4 +237,113 @@ async fn an_opening_more_than_a_day_ago_is_refused_and_changes_nothing() {
 
     let opened = patch(shop, activity, "1", &json!({"opens_at": in_hours(-23)})).await;
     assert_eq!(opened.body["phase"], "OPEN");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_is_any_text_and_can_change_at_any_time() {
+    for database in DATABASES {
+        let shop = &Shop::open(database, 1, "").await;
+        let name = "双十一 🍵 <b>'?' {now}\\";
+        let activity = &shop
+            .create("db-version", &[("tea", 5)], json!({"name": name}))
+            .await;
+        assert_eq!(newest(shop).await["name"], name, "{database}");
+
+        let longest = json!({"name": "😀".repeat(100)});
+        let short = json!({"name": "Tea"});
+        for (key, change) in [("1", &short), ("2", &longest), ("1", &short)] {
+            assert_eq!(patch(shop, activity, key, change).await.status, 200);
+        }
+        assert_eq!(newest(shop).await["name"], longest["name"], "{database}");
+        assert_eq!(
+            patch(shop, activity, "2", &short).await,
+            "422 idempotency-key-reused"
+        );
+
+        // A process of the last release reads `terms` strictly, and obeys the reader version.
+        let compatible = "SELECT COUNT(*) FROM activity \
+            WHERE min_reader_version = 1 AND terms NOT LIKE '%name%'";
+        assert_eq!(shop.number(compatible).await, 1, "{database}");
+
+        shop.set(0, activity, "close").await;
+        assert_eq!(patch(shop, activity, "3", &short).await.body["name"], "Tea");
+        let kept = patch(shop, activity, "4", &json!({"name": null})).await;
+        assert_eq!(kept.body["name"], "Tea", "{database}");
+        let removed = patch(shop, activity, "5", &json!({"name": ""})).await;
+        assert_eq!((removed.status, removed.body.get("name")), (200, None));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invalid_name_is_refused_and_changes_nothing() {
+    let shop = &Shop::open("sqlite", 1, "").await;
+    let activity = &shop.create("db-version", &[("tea", 5)], json!({})).await;
+    let before = newest(shop).await;
+    assert_eq!(before.get("name"), None);
+
+    for name in [
+        json!("茶".repeat(101)),
+        json!(" \u{3000}"),
+        json!("a\nb"),
+        json!("a\0"),
+        json!(7),
+    ] {
+        let settings = json!({"name": name, "strategy": "db-version", "skus": before["skus"]});
+        let change = json!({"name": name, "add": [{"sku": "tea", "units": 1}]});
+        for refused in [
+            shop.post(0, "/v1/activities", "", &settings).await,
+            patch(shop, activity, "1", &change).await,
+        ] {
+            assert_eq!(refused.body["pointer"], "/name", "{refused:?}");
+        }
+        assert_eq!(newest(shop).await, before);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_that_is_sent_unchanged_is_no_change() {
+    for database in DATABASES {
+        let shop = &Shop::open(database, 1, "").await;
+        let period = json!({
+            "opens_at": "2020-01-01T00:00:00.123456789Z", "closes_at": "2999-01-01T00:00:00.5Z",
+        });
+        let activity = &shop.create("db-version", &[("tea", 5)], period).await;
+
+        for (opens_at, year) in [
+            ("2020-01-01T00:00:00.123456789Z", 2990),
+            ("2020-01-01T00:00:00.123Z", 2991),
+            ("2020-01-01T08:00:00.123000+08:00", 2992),
+            ("2020-01-01T00:00:00Z", 2993),
+        ] {
+            let closes_at = format!("{year}-01-01T00:00:00.500Z");
+            let form = json!({"opens_at": opens_at, "closes_at": closes_at});
+            let changed = patch(shop, activity, opens_at, &form).await;
+            assert_eq!(
+                changed.body["closes_at"], closes_at,
+                "{database}: {changed:?}"
+            );
+            assert_eq!(changed.body["opens_at"], "2020-01-01T00:00:00.123Z");
+        }
+        let moved = json!({"opens_at": "2020-01-01T00:00:00.124Z"});
+        assert_eq!(
+            patch(shop, activity, "1", &moved).await.body["pointer"],
+            "/opens_at"
+        );
+
+        // A time that can still move is taken literally.
+        let whole_second = json!({"closes_at": "2993-01-01T00:00:00.000Z"});
+        let changed = patch(shop, activity, "2", &whole_second).await;
+        assert_eq!(changed.body["closes_at"], whole_second["closes_at"]);
+
+        let closed = shop.set(0, activity, "close").await.body;
+        let form = json!({
+            "name": "Tea", "opens_at": closed["opens_at"], "closes_at": "2992-12-31T19:00:00-05:00",
+        });
+        assert_eq!(patch(shop, activity, "3", &form).await.body["name"], "Tea");
+        let later = json!({"closes_at": "2999-01-01T00:00:00Z"});
+        assert_eq!(
+            patch(shop, activity, "4", &later).await,
+            "410 activity-ended"
+        );
+    }
 }

@@ -1,6 +1,7 @@
 //! Tests slow, oversized, cross-origin and malformed requests, and the service's startup and
 //! shutdown.
 
+mod environment;
 mod monitoring;
 mod token_file;
 
@@ -424,6 +425,35 @@ async fn incomplete_requests_time_out() {
     let (half_head, half_body) = tokio::join!(half_head, half_body);
     assert_eq!(half_head, "");
     assert_eq!(problem(&half_body), (408, "request-timeout".to_string()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_oversized_body_is_refused_without_waiting_for_it() {
+    let service = Service::start("", &[]).await;
+    let head =
+        "POST /v1/activities HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n";
+    let whole = "x".repeat(8 << 20);
+    for rest in [
+        "content-length: 1000000000\r\nexpect: 100-continue\r\n\r\n".to_string(),
+        "content-length: 16385\r\n\r\n".to_string(),
+        format!(
+            "transfer-encoding: chunked\r\n\r\n4001\r\n{}",
+            &whole[..0x4001]
+        ),
+        // This client reads only after it has sent more than the sockets can buffer.
+        format!("content-length: {}\r\n\r\n{whole}", whole.len()),
+    ] {
+        // A `100 Continue` would precede the problem, and a wait for the body would end with 408.
+        let response = service.exchange(format!("{head}{rest}").as_bytes()).await;
+        assert_eq!(problem(&response), (413, "content-too-large".to_string()));
+        assert!(response.contains("connection: close\r\n"), "{response}");
+    }
+
+    let settings = r#"{"strategy": "db-version", "skus": [{"sku": "tea", "stock": 1}]}"#;
+    let largest =
+        format!("{head}connection: close\r\ncontent-length: 16384\r\n\r\n{settings:16384}");
+    let response = service.exchange(largest.as_bytes()).await;
+    assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

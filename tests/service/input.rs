@@ -1,10 +1,13 @@
 //! Invalid input is rejected with an explanation and has no effect.
 
+mod messages;
+
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::api::validator;
+use super::change::patch;
 use super::shop::{DATABASES, Shop, text};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -243,7 +246,7 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
         "strategy": "redis-set-nx", "skus": [{"sku": "tea", "stock": 1}],
         "lock": {"ttl_ms": 500, "watchdog": true},
         "opens_at": "2998-01-01T00:00:00Z", "closes_at": "2999-01-01T00:00:00Z",
-        "batch_max": 1, "booking": "sync",
+        "batch_max": 1, "booking": "sync", "name": "Tea",
     });
     let requests = [
         (
@@ -252,7 +255,7 @@ async fn errors_name_the_field_and_openapi_agrees_on_what_is_valid() {
             activity,
             settings,
             "/strategy /skus /skus/0/sku /skus/0/stock /lock/ttl_ms /lock/watchdog /opens_at \
-             /closes_at /batch_max /booking",
+             /closes_at /batch_max /booking /name",
         ),
         (
             Method::PATCH,
@@ -377,34 +380,69 @@ async fn an_order_is_found_by_its_short_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn null_stands_for_an_absent_setting() {
+async fn null_stands_for_an_absent_field() {
     let shop = &Shop::open("sqlite", 1, "").await;
-    let mut settings = json!({
-        "strategy": "db-unique-insert",
-        "skus": [{"sku": "tea", "stock": 1}],
-        "opens_at": null,
-        "batch_max": null,
-        "guard": null,
-        "lock": {"watchdog": false, "ttl_ms": null},
-    });
-    let created = shop.post(0, "/v1/activities", "", &settings).await;
-    assert_eq!(created.body["batch_max"], 64, "{created:?}");
-    assert_eq!(created.body["guard"], "fence");
-    assert_eq!(
-        created.body["lock"],
-        json!({"ttl_ms": 10_000, "wait_ms": 5_000, "watchdog": false})
-    );
+    let schemas = &shop.get(0, "/openapi.json").await.body["components"]["schemas"];
+    let with_nulls = |schema: &str, mut body: Value| {
+        for field in schemas[schema]["properties"].as_object().unwrap().keys() {
+            let fields = body.as_object_mut().unwrap();
+            fields.entry(field).or_insert(Value::Null);
+        }
+        body
+    };
 
-    // Null could mean the default, which is true, or no limits.
-    for limits in [
-        json!(null),
-        json!({"per_user": {"capacity": 1, "per_s": 1}}),
-    ] {
-        settings["limits"] = limits;
-        let refused = shop.post(0, "/v1/activities", "", &settings).await;
-        assert_eq!(refused, "400 invalid-request");
-        assert_eq!(refused.body["pointer"], "/limits");
+    let minimal = json!({
+        "strategy": "db-unique-insert", "skus": [{"sku": "tea", "stock": 2}],
+        "lock": {}, "rate_limits": {},
+    });
+    let mut settings = with_nulls("NewActivity", minimal.clone());
+    settings["lock"] = with_nulls("LockTerms", json!({}));
+    settings["rate_limits"] = with_nulls("RateLimits", json!({}));
+    let created = shop.post(0, "/v1/activities", "", &settings).await;
+    assert_eq!(created.status, 201, "{created:?}");
+
+    let mut expected = shop.post(0, "/v1/activities", "", &minimal).await.body;
+    for field in ["id", "opens_at", "closes_at"] {
+        expected[field] = created.body[field].clone();
     }
+    assert_eq!(created.body, expected);
+
+    let activity = &created.id();
+    let before = shop.get(0, &format!("/v1/activities/{activity}")).await;
+    let change = with_nulls("ActivityChange", json!({}));
+    assert_eq!(patch(shop, activity, "1", &change).await.body, before.body);
+    assert_eq!(patch(shop, activity, "1", &json!({})).await.status, 200);
+
+    let paid = shop.buy(0, activity, "ann", "1", "tea").await.id();
+    let unpaid = shop.buy(0, activity, "bob", "1", "tea").await.id();
+    let payment = json!({"provider": "bank", "provider_txn": "1"});
+    for (path, schema, body, outcome) in [
+        (
+            format!("{paid}/payments"),
+            "PaymentRequest",
+            payment,
+            "200 APPLIED",
+        ),
+        (
+            format!("{paid}/refund"),
+            "RefundRequest",
+            json!({}),
+            "200 CLOSED",
+        ),
+        (
+            format!("{unpaid}/cancel"),
+            "OfUser",
+            json!({}),
+            "200 CLOSED",
+        ),
+    ] {
+        let body = with_nulls(schema, body);
+        assert_eq!(
+            shop.post(0, &format!("/v1/orders/{path}"), "", &body).await,
+            outcome
+        );
+    }
+    assert_eq!(shop.check_books(activity).await, [2]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -179,3 +179,79 @@ async fn an_oversold_activity_says_so_whatever_its_stock_count() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strategy_selects_its_activities() {
+    for database in ["sqlite", "postgres", "mariadb"] {
+        let shop = Shop::open(database, 1, "--without-jobs").await;
+        let mut ids = Vec::new();
+        for strategy in ["db-version", "db-for-update", "db-version"] {
+            ids.push(shop.create(strategy, &[("tea", 1)], json!({})).await);
+        }
+        shop.set(0, &ids[2], "close").await;
+
+        let list = async |query: &str| {
+            let page = shop.get(0, &format!("/v1/activities?{query}")).await.body;
+            let items = page["items"].as_array().unwrap().iter();
+            items.map(|item| text(&item["id"])).collect::<Vec<_>>()
+        };
+        assert_eq!(list("strategy=db-version").await, [&*ids[2], &*ids[0]]);
+        assert_eq!(list("strategy=db-version&phase=OPEN").await, [&*ids[0]]);
+        assert!(list("strategy=etcd").await.is_empty());
+
+        let overview = fresh_overview(&shop, "?strategy=db-version").await;
+        assert_eq!(ids_of(&overview), [&*ids[0], &*ids[2]], "{database}");
+        let both = format!("?strategy=db-version&activity={}", ids[0]);
+        for invalid in ["?strategy=hope", "?cursor=1.running", &both] {
+            assert_eq!(fresh_overview(&shop, invalid).await["status"], 400);
+        }
+    }
+}
+
+fn ids_of(overview: &Value) -> Vec<String> {
+    let items = overview["items"].as_array().unwrap().iter();
+    items.map(|item| text(&item["activity"]["id"])).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_sales_come_first_and_paging_skips_none() {
+    for database in ["sqlite", "postgres", "mariadb"] {
+        let shop = Shop::open(database, 1, "--without-jobs").await;
+        let create = async |settings| shop.create("db-version", &[("tea", 1)], settings).await;
+
+        // The first page ends within the scheduled sales, and the second within the closed ones.
+        let open = create(json!({})).await;
+        let paused = create(json!({})).await;
+        shop.set(0, &paused, "pause").await;
+        let mut scheduled = Vec::new();
+        let mut closed = Vec::new();
+        for _ in 0..26 {
+            scheduled.insert(0, create(json!({"opens_at": "2999-01-01T00:00:00Z"})).await);
+            closed.insert(0, create(json!({})).await);
+            shop.set(0, &closed[0], "close").await;
+        }
+
+        let mut page = fresh_overview(&shop, "").await;
+        let mut listed = ids_of(&page);
+
+        // A sale of the second page opens just after the first page was read.
+        let read_at: jiff::Timestamp = text(&page["read_at"]).parse().unwrap();
+        let opens_at = read_at.as_millisecond() + 1;
+        let oldest = &scheduled[25];
+        shop.execute(&format!(
+            "UPDATE activity SET opens_at = {opens_at} WHERE id = '{oldest}'"
+        ))
+        .await;
+
+        while let Some(next) = page["next"].as_str() {
+            assert_eq!(ids_of(&page).len(), 25, "{database}");
+            page = fresh_overview(&shop, &format!("?cursor={next}")).await;
+            listed.extend(ids_of(&page));
+        }
+        assert_eq!(
+            listed,
+            [vec![paused, open], scheduled, closed].concat(),
+            "{database}"
+        );
+    }
+}

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;
 
+use super::change::patch;
 use super::life::pages;
 use super::shop::{Shop, text};
 
@@ -17,9 +18,13 @@ const USERS: [&str; 8] = [
 async fn check_round_trips(url: String, context: &str) {
     let shop = &Shop::open_on("", 1, "", &[(POSTGRES.option, url)]).await;
     for strategy in ["redis-lua", "db-unique-insert"] {
+        let name = "😀".repeat(100);
         let activity = &shop
-            .create(strategy, &[("tea", 10), ("TEA", 10)], json!({}))
+            .create(strategy, &[("tea", 10), ("TEA", 10)], json!({"name": name}))
             .await;
+        let stored = shop.get(0, &format!("/v1/activities/{activity}")).await;
+        assert_eq!(stored.body["name"], name, "{context}");
+
         for user in USERS {
             let order = shop.buy(0, activity, user, "1", "tea").await;
             assert_eq!(order, "201 PENDING_PAYMENT", "{context}: {user}");
@@ -114,14 +119,15 @@ async fn ids_round_trip_under_any_mariadb_defaults() {
 
 async fn postgres_database(encoding: &str) -> String {
     let server = &Lab::of_process().shared(&POSTGRES).await.unwrap()[0];
+    let name = format!("{encoding}_{}", rand::random::<u32>());
     let create = format!(
-        "createdb -h $IP -U flashlock -T template0 -E {encoding} {encoding} && psql -h $IP -U flashlock postgres -Xc \"
-         ALTER DATABASE {encoding} SET timezone = 'Asia/Shanghai';
-         ALTER DATABASE {encoding} SET standard_conforming_strings = off;
-         ALTER DATABASE {encoding} SET default_transaction_isolation = serializable\""
+        "createdb -h $IP -U flashlock -T template0 -E {encoding} {name} && psql -h $IP -U flashlock postgres -Xc \"
+         ALTER DATABASE {name} SET timezone = 'Asia/Shanghai';
+         ALTER DATABASE {name} SET standard_conforming_strings = off;
+         ALTER DATABASE {name} SET default_transaction_isolation = serializable\""
     );
     server.sh(&create).await.unwrap();
-    format!("postgres://flashlock@{}/{encoding}", server.ip)
+    format!("postgres://flashlock@{}/{name}", server.ip)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,4 +159,24 @@ async fn an_id_that_postgres_cannot_encode_is_refused_before_it_is_accepted() {
     );
     assert_eq!(shop.rest(activity).await, [7]);
     assert!(shop.services[0].log().contains("ENCODING 'UTF8'"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_postgres_cannot_encode_is_refused_before_the_stock_changes() {
+    let url = postgres_database("latin1").await;
+    let shop = &Shop::open_on("", 1, "", &[(POSTGRES.option, url)]).await;
+    let activity = &shop
+        .create("db-version", &[("tea", 5)], json!({"name": "Thé"}))
+        .await;
+
+    let skus = json!([{"sku": "tea", "stock": 1}]);
+    let settings = json!({"name": "绿茶", "strategy": "db-version", "skus": skus});
+    let change = json!({"name": "绿茶", "add": [{"sku": "tea", "units": 1}]});
+    for refused in [
+        shop.post(0, "/v1/activities", "", &settings).await,
+        patch(shop, activity, "1", &change).await,
+    ] {
+        assert_eq!(refused.body["pointer"], "/name", "{refused:?}");
+    }
+    assert_eq!(shop.check_books(activity).await, [5]);
 }

@@ -1,6 +1,7 @@
 //! The production set-ups of docs/deployment.md.
 
 mod clients;
+mod cluster_endpoints;
 mod clusters;
 mod connections;
 mod credentials;
@@ -8,6 +9,7 @@ mod deployment;
 mod doctor;
 mod durability;
 mod event_stream;
+mod failing_writes;
 mod fixture;
 mod kafka;
 mod mysql;

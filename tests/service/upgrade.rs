@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use sqlx::Row;
 
 use super::fixture::{Fixture, RELEASE_222D87D};
+use super::results::{results, results_with};
 use super::shop::{DATABASES, Shop, WAIT_MAX, eventually, final_answer, text};
 
 const PLAIN: &str = "00000000-0000-7000-8000-000000000001";
@@ -140,6 +141,26 @@ async fn released_data_reads_as_it_did_before_the_upgrade() {
         let mut sale = Sale::restore(RELEASE_222D87D, database, "--without-jobs").await;
         sale.shop.start_service(&[]).await;
         sale.assert_reads_as_recorded().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_released_sale_has_its_orders_but_no_record_until_its_next_purchase() {
+    for database in DATABASES {
+        let mut sale = Sale::restore(RELEASE_222D87D, database, "--without-jobs").await;
+        sale.shop.start_service(&[]).await;
+        let shop = &sale.shop;
+
+        let before = results(shop, 0, PLAIN).await;
+        let fields = Vec::from_iter(before.as_object().unwrap().keys());
+        assert_eq!(fields, ["activity", "read_at", "record", "speed"]);
+        assert_eq!(before["record"], "none");
+        let orders = format!("SELECT COUNT(*) FROM orders WHERE activity_id = '{PLAIN}'");
+        assert_eq!(before["speed"]["orders"], shop.number(&orders).await);
+        assert!(before["speed"]["timeline"][0].get("refusals").is_none());
+
+        shop.click(0, PLAIN, "newcomer", "1", "tea").await;
+        assert_eq!(results_with(shop, PLAIN, 1).await["record"], "partial");
     }
 }
 
@@ -339,8 +360,8 @@ async fn released_events_are_delivered_unchanged() {
     }
 }
 
-/// Asserts that `current` equals `recorded`, except for added object fields and floating-point
-/// rounding.
+/// Asserts that `current` equals `recorded`, except for added object fields, floating-point rounding,
+/// and the trailing zeros of times.
 fn assert_includes(current: &Value, recorded: &Value, path: &str) {
     match (current, recorded) {
         (Value::Object(current), Value::Object(recorded)) => {
@@ -363,6 +384,11 @@ fn assert_includes(current: &Value, recorded: &Value, path: &str) {
                 (current - recorded).abs() <= 1e-9 * recorded.abs(),
                 "{path} is {current}, but was {recorded}"
             );
+        }
+        (Value::String(current), Value::String(recorded)) if current != recorded => {
+            let time = recorded.parse::<jiff::Timestamp>();
+            let expected = time.map_or(recorded.clone(), |time| format!("{time:.3}"));
+            assert_eq!(*current, expected, "{path}");
         }
         _ => assert_eq!(current, recorded, "{path}"),
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +28,7 @@ struct Job {
 }
 
 /// The jobs that a process needs in order to serve requests.
-const MONITORING: [Job; 6] = [
+const MONITORING: [Job; 7] = [
     Job {
         name: "settings check",
         interval: Duration::from_secs(1),
@@ -58,6 +58,11 @@ const MONITORING: [Job; 6] = [
         name: "durability check",
         interval: Duration::from_secs(10),
         step: |app| app.watch_risks().boxed(),
+    },
+    Job {
+        name: "results",
+        interval: Duration::from_secs(1),
+        step: |app| app.save_results().map_ok(|()| false).boxed(),
     },
 ];
 

@@ -22,11 +22,13 @@ use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use self::overload::Permits;
 use super::App;
@@ -37,6 +39,7 @@ use crate::domain::activity::{Activity, Booking};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
+use crate::domain::outcome::PurchaseOutcome;
 use crate::gate::Admission;
 use crate::metric;
 use crate::request_log::in_current_request;
@@ -102,7 +105,7 @@ impl App {
         let id = order.id.activity;
         let buy = |sale| self.handler.buy(self, sale, Arc::clone(&order), &caller);
 
-        let mut sale = caller.wait_for(pin!(self.sale(id))).await?;
+        let mut sale = self.sale_for(id, &caller).await?;
         let mut result = buy(Arc::clone(&sale)).await;
         let is_busy = matches!(result, Err(Refusal::Busy { .. }));
         if is_busy && sale.precheck.is_outdated() {
@@ -113,22 +116,37 @@ impl App {
             {
                 self.evict_sale(id);
             }
-            sale = caller.wait_for(pin!(self.sale(id))).await?;
+            sale = self.sale_for(id, &caller).await?;
             result = buy(Arc::clone(&sale)).await;
         }
 
         let outcome = match &result {
-            Ok(Outcome::Booked(_)) => "booked",
-            Ok(Outcome::Accepted(_)) => "accepted",
-            Ok(Outcome::Replayed(_)) => "replayed",
-            Err(refusal) => refusal.name(),
+            Ok(Outcome::Booked(_)) => PurchaseOutcome::Booked,
+            Ok(Outcome::Accepted(_)) => PurchaseOutcome::Accepted,
+            Ok(Outcome::Replayed(_)) => PurchaseOutcome::Replayed,
+            Err(refusal) => refusal.into(),
         };
-        let labels = [
-            ("strategy", sale.activity.strategy.into()),
-            ("outcome", outcome),
-        ];
-        metrics::counter!(metric::PURCHASES, &labels).increment(1);
+        sale.count_response(outcome, caller.arrived.elapsed());
         result
+    }
+
+    /// Counts a purchase that was refused before it reached its sale.
+    pub(crate) fn count_early_refusal(&self, id: Uuid, refusal: &Refusal, latency: Duration) {
+        if let Some(sale) = self.cached_sale(id) {
+            sale.count_response(refusal.into(), latency);
+        } else if let Some(recorder) = self.recorders.of_unverified(id) {
+            recorder.count_response(refusal.into(), latency);
+        }
+    }
+
+    async fn sale_for(&self, id: Uuid, caller: &Caller) -> Result<Arc<OpenSale>, Refusal> {
+        let sale = caller.wait_for(pin!(self.sale(id))).await;
+        if let Err(refusal) = &sale
+            && !matches!(refusal, Refusal::NotFound { .. })
+        {
+            self.count_early_refusal(id, refusal, caller.arrived.elapsed());
+        }
+        sale
     }
 
     /// Queues a purchase, unless the sale is overloaded. It runs in a task of its own, because once it
@@ -202,6 +220,11 @@ pub(super) fn check_cart(activity: &Activity, order: &NewOrder) -> Result<(), Re
 }
 
 impl OpenSale {
+    fn count_response(&self, outcome: PurchaseOutcome, latency: Duration) {
+        self.recorder.count_response(outcome, latency);
+        metric::count_purchase(self.activity.strategy, outcome, latency);
+    }
+
     /// Applies the rate limits and the pre-check. Returns the original order for a replay.
     async fn screen(&self, order: &Arc<NewOrder>) -> Result<Option<Order>, Refusal> {
         self.rate_limiter.check_user(&order.user).await?;

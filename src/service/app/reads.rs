@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::batch::{Batcher, PerActivity};
-use crate::domain::activity::{Activity, ActivityState, Phase, Sku};
+use crate::domain::activity::{Activity, ActivityFilter, ActivityState, Position, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
 use crate::store::{Store, Units};
@@ -102,12 +102,33 @@ impl Reads {
     /// Lists activities in descending order of id.
     pub(crate) async fn activities(
         &self,
-        phase: Option<Phase>,
+        filter: ActivityFilter,
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
         let store = self.store.for_lists();
-        with_stock(&store, store.activities(phase, after, limit).await?).await
+        with_stock(&store, store.activities(filter, after, limit).await?).await
+    }
+
+    /// Returns a page of the list that has running activities first, and the position of its last
+    /// activity if more follow.
+    pub(crate) async fn activities_running_first(
+        &self,
+        filter: ActivityFilter,
+        now: Timestamp,
+        after: Option<Position>,
+        page_size: usize,
+    ) -> Result<(Vec<ActivitySnapshot>, Option<Position>), Refusal> {
+        let store = self.store.for_lists();
+        let mut page = store
+            .activities_running_first(filter, now, after, page_size + 1)
+            .await?;
+        let has_more = page.len() > page_size;
+        page.truncate(page_size);
+
+        let next = page.last().filter(|_| has_more).map(|(last, _)| *last);
+        let activities = page.into_iter().map(|(_, activity)| activity).collect();
+        Ok((with_stock(&store, activities).await?, next))
     }
 }
 

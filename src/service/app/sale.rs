@@ -21,6 +21,7 @@ use crate::domain::order::{Change, NewOrder, Order, OrderId, OrderState};
 use crate::gate::{Gate, Queue, shard};
 use crate::store::{Book, Store, Workload};
 use crate::strategy::{Applied, Servers};
+use crate::tally::Recorder;
 
 #[derive(Debug)]
 enum Lines {
@@ -39,6 +40,7 @@ pub(super) struct OpenSale {
     pub gate_client: Option<Arc<GateClient>>,
     /// Present with `deduct: on-payment`.
     pub deductions: Option<Deductions>,
+    pub recorder: Recorder,
     lines: Lines,
     /// Held while this process books reservations that other processes have abandoned.
     pub orphan_recovery: tokio::sync::Mutex<()>,
@@ -54,11 +56,12 @@ impl OpenSale {
         store: &Store,
         servers: &Servers,
         options: QueueOptions,
+        recorder: Recorder,
     ) -> Result<Self, Refusal> {
         let activity = Arc::new(activity);
         let store = store.isolated(Workload::Stock(activity.id));
         let limits = Arc::new(Limits::default());
-        let gate_client = open_gate(&activity, &store, servers, options)?;
+        let gate_client = open_gate(&activity, &store, servers, options, &recorder)?;
         let precheck = Precheck::new(
             &activity,
             store.clone(),
@@ -73,6 +76,7 @@ impl OpenSale {
             last_read: Arc::clone(precheck.last_read()),
             queue_wait: options.queue_wait(),
             gate_client: gate_client.clone(),
+            recorder: recorder.clone(),
         });
         let lines = match activity.lock_scope() {
             LockScope::Activity => Lines::One(Arc::new(Arc::clone(&writer).start_booking())),
@@ -89,6 +93,7 @@ impl OpenSale {
             precheck,
             gate_client,
             deductions,
+            recorder,
             lines,
             orphan_recovery: tokio::sync::Mutex::default(),
             books: SharedRead::default(),
@@ -119,12 +124,9 @@ impl OpenSale {
         self.writer.apply(change).await
     }
 
-    /// Does the same as [`Self::apply`] through another handle to the database.
-    pub(crate) async fn apply_on(&self, store: &Store, change: &Change<'_>) -> Applied {
-        self.writer
-            .strategy
-            .apply(store, &self.activity, change)
-            .await
+    /// Like [`Self::apply`], but books `orders` through another handle to the database.
+    pub(crate) async fn book_on(&self, store: &Store, orders: &[Arc<NewOrder>]) -> Applied {
+        self.writer.book(store, orders).await
     }
 
     /// Returns the queue, if the activity has async booking.
@@ -150,6 +152,7 @@ fn open_gate(
     store: &Store,
     servers: &Servers,
     options: QueueOptions,
+    recorder: &Recorder,
 ) -> Result<Option<Arc<GateClient>>, Refusal> {
     let Some(strategy) = activity.gate_strategy() else {
         return Ok(None);
@@ -165,6 +168,6 @@ fn open_gate(
             options,
         ))
     });
-    let client = GateClient::new(gate, backlog, method, store.clone());
+    let client = GateClient::new(gate, backlog, method, store.clone(), recorder.clone());
     Ok(Some(Arc::new(client)))
 }

@@ -3,6 +3,8 @@
 //! An unknown flag is an error, but an unknown variable would go unnoticed. With `FLASHLOCK_CONFIG`,
 //! the service would then start on a new, empty database.
 
+use super::empty::is_set;
+
 /// Each variable, and what to do instead.
 const REMOVED: [(&str, &str); 8] = [
     (
@@ -40,7 +42,7 @@ const REMOVED: [(&str, &str); 8] = [
 pub fn refuse_removed_variables() -> Result<(), String> {
     let errors: Vec<String> = REMOVED
         .into_iter()
-        .filter(|(name, _)| std::env::var_os(name).is_some())
+        .filter(|(name, _)| is_set(name))
         .map(|(name, remedy)| format!("{name} is no longer supported: {remedy}"))
         .collect();
     if errors.is_empty() {

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
 
+use super::empty::ignore_empty_variables;
+
 /// The subcommands whose secrets can be given as files.
 const SUBCOMMANDS: &[&str] = &["serve", "worker", "doctor", "migrate"];
 
@@ -36,7 +38,9 @@ impl Args for DatabaseUrlFile {
 /// Parses the command line. Each secret can also be read from a file, as in `--redis-url-file FILE`
 /// or the variable `FLASHLOCK_REDIS_URL_FILE`.
 pub fn parse<P: Parser>() -> P {
-    let mut command = P::command().mut_subcommands(add_file_options);
+    let mut command = P::command()
+        .mut_subcommands(add_file_options)
+        .mut_subcommands(ignore_empty_variables);
     if let Some((name, given)) = command.clone().get_matches().subcommand() {
         command = command.mut_subcommand(name, |subcommand| use_file_contents(subcommand, given));
     }

@@ -15,12 +15,14 @@ use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report};
 use super::semi_sync::{self, SemiSync};
 use super::untested::UntestedDatabase;
+use super::writes::check_free_space;
 use crate::store::{Connector, Dialect, Layout, Migrator, MultiWriter, Role};
 
 /// The tables that the service writes, each with one of its columns.
-const TABLES: [(&str, &str); 11] = [
+const TABLES: [(&str, &str); 12] = [
     ("activity", "id"),
     ("activity_change", "id"),
+    ("activity_result", "version"),
     ("activity_sku", "sku"),
     ("stock_bucket", "sku"),
     ("deduction", "order_id"),
@@ -104,9 +106,13 @@ fn sqlite_file(url: &str) -> Option<PathBuf> {
 #[async_trait]
 impl Probe for DatabaseProbe {
     async fn run(&self, report: &mut Report) -> ProbeResult {
-        if let Some(file) = self.sqlite_file.as_ref().filter(|file| !file.exists()) {
-            check_new_file(file, report);
-            return Ok(());
+        if let Some(file) = &self.sqlite_file {
+            if !file.exists() {
+                check_new_file(file, report);
+                return Ok(());
+            }
+            // This comes before the connection, which a full disk can prevent.
+            check_free_space(file, report);
         }
 
         let mut connection = self.connector.connect_once().await?;

@@ -15,6 +15,8 @@ use super::report::{Check, Report, Status};
 use crate::sink::{STREAM, STREAM_ENTRY_BYTES};
 
 const GRANT: &str = "grant the ACL rules in docs/deployment.md";
+/// What a cluster reports for a node that should announce a hostname, but has none.
+const UNKNOWN_HOSTNAME: &str = "?";
 
 /// Returns the calls in `ARGV` that the ACL denies. It writes nothing, but the shebang declares
 /// that it may, so a server that is read-only, full or unable to persist refuses to run it.
@@ -115,9 +117,20 @@ impl RedisProbe {
         let slots = cmd("CLUSTER").arg("SLOTS").query_async(connection).await;
         let slots: Vec<Vec<Value>> = slots.unwrap_or_default();
         let masters: BTreeSet<_> = slots.iter().filter_map(|range| master_of(range)).collect();
-        for (host, port) in masters {
+        let mut addresses = BTreeSet::new();
+        for ClusterMaster { host, port, id } in masters {
             let mut server = self.server.clone();
             server.info = with_address(&server.info, host.clone(), port);
+            let address = server.info.addr().to_string();
+            if host == UNKNOWN_HOSTNAME || !addresses.insert(address.clone()) {
+                report.fail(
+                    Check::Topology,
+                    format!("the master {id} announces no address of its own"),
+                    "set cluster-preferred-endpoint-type to ip, or to hostname with a \
+                     cluster-announce-hostname on every node",
+                );
+                continue;
+            }
             if server.info.addr() == self.server.info.addr() {
                 continue;
             }
@@ -135,7 +148,7 @@ impl RedisProbe {
                 .into_iter()
                 .filter(|it| it.status >= Status::Warning)
             {
-                finding.message = format!("the master {host}:{port}: {}", finding.message);
+                finding.message = format!("the master {address}: {}", finding.message);
                 report.findings.push(finding);
             }
         }
@@ -286,12 +299,23 @@ impl RedisProbe {
     }
 }
 
-/// Returns the host and port in an entry of `CLUSTER SLOTS`, unless the node hides its host.
-fn master_of(range: &[Value]) -> Option<(String, u16)> {
+/// A master in the reply to `CLUSTER SLOTS`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ClusterMaster {
+    /// Empty if the master is on the host that replied.
+    host: String,
+    port: u16,
+    id: String,
+}
+
+fn master_of(range: &[Value]) -> Option<ClusterMaster> {
     let node = range.get(2)?.as_sequence()?;
-    let host: String = from_redis_value_ref(node.first()?).ok()?;
-    let port = from_redis_value_ref(node.get(1)?).ok()?;
-    (!host.is_empty() && host != "?").then_some((host, port))
+    let host: Option<String> = from_redis_value_ref(node.first()?).ok()?;
+    Some(ClusterMaster {
+        host: host.unwrap_or_default(),
+        port: from_redis_value_ref(node.get(1)?).ok()?,
+        id: from_redis_value_ref(node.get(2)?).ok()?,
+    })
 }
 
 async fn check_cluster_state(connection: &mut MultiplexedConnection, report: &mut Report) {

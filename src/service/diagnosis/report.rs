@@ -11,12 +11,13 @@ pub enum Check {
     Version,
     Permissions,
     Schema,
+    Writes,
     Durability,
     Replication,
     /// Whether nodes are independent of each other, or form one cluster, as their use requires.
     Topology,
     Routing,
-    /// Whether the server has enough connections or memory.
+    /// Whether the server has enough connections, memory or disk space.
     Capacity,
 }
 

@@ -1,5 +1,6 @@
 //! An activity is one flash sale: what is sold, when, and with which strategy.
 
+mod listing;
 mod rate_limit;
 mod validate;
 
@@ -15,17 +16,27 @@ pub use super::id::UserId;
 pub(crate) use super::order_state::Deduct;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, StrategyKind};
+pub(crate) use listing::{ActivityFilter, Group, Position};
 pub(crate) use rate_limit::{Rate, RateLimits};
+pub(crate) use validate::check_name;
 
 /// The batch size of an activity that does not set one.
 pub const DEFAULT_BATCH_MAX: u16 = 64;
 
-/// The settings of a flash sale. Only its times and its stock can change after creation.
+/// The settings of a flash sale. Only its name, its times and its stock can change after creation.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Activity {
     #[serde(default = "Uuid::now_v7")]
     pub id: Uuid,
+    /// A label for people, which need not be unique. It must not be blank or have control characters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(
+        min_length = 1,
+        max_length = 100,
+        pattern = r"^[^\x00-\x1F\x7F-\x9F]+$"
+    )]
+    pub name: Option<String>,
     pub strategy: StrategyKind,
     /// Allowed only for strategies with a distributed lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,9 +49,11 @@ pub struct Activity {
     pub skus: Vec<SkuStock>,
     /// Defaults to the current time.
     #[schema(required = false)]
+    #[serde(with = "crate::domain::time")]
     pub opens_at: Timestamp,
     /// Must be after `opens_at`. Defaults to a day after it.
     #[schema(required = false)]
+    #[serde(with = "crate::domain::time")]
     pub closes_at: Timestamp,
     /// Seconds until an unpaid order is closed.
     #[serde(default = "number::<900>")]

@@ -119,13 +119,19 @@ pub enum Refusal {
         status: OrderState,
     },
     /// Activity not open yet
-    #[error("the activity opens at {opens_at}")]
+    #[error("the activity opens at {opens_at:.3}")]
     #[strum(props(status = 409))]
-    ActivityNotOpen { opens_at: jiff::Timestamp },
+    ActivityNotOpen {
+        #[serde(with = "crate::domain::time")]
+        opens_at: jiff::Timestamp,
+    },
     /// Activity ended
-    #[error("the activity was closed by an operator or reached its closing time, {closes_at}")]
+    #[error("the activity was closed by an operator or reached its closing time, {closes_at:.3}")]
     #[strum(props(status = 410))]
-    ActivityEnded { closes_at: jiff::Timestamp },
+    ActivityEnded {
+        #[serde(with = "crate::domain::time")]
+        closes_at: jiff::Timestamp,
+    },
     /// Not allowed in the order's state
     #[error("this operation is not allowed for an order that is {status}")]
     #[strum(props(status = 409))]

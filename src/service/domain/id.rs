@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 /// Defines a string type that is validated when it is parsed.
 macro_rules! name {
-    ($(#[$doc:meta])* $name:ident, $rule:literal, $is_allowed:expr) => {
+    ($(#[$doc:meta])* $name:ident, $noun:literal, $rule:literal, $is_allowed:expr) => {
         #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Deserialize, utoipa::ToSchema)]
         #[serde(try_from = "String")]
         $(#[$doc])*
@@ -22,7 +22,7 @@ macro_rules! name {
                 let is_allowed: fn(&str) -> bool = $is_allowed;
                 match is_allowed(&text) {
                     true => Ok(Self(text.into())),
-                    false => Err(format!(concat!(stringify!($name), " {:?} must have ", $rule), text)),
+                    false => Err(format!(concat!("the ", $noun, " {:?} must have ", $rule), text)),
                 }
             }
         }
@@ -59,6 +59,7 @@ name!(
     #[schema(value_type = String, min_length = 1, max_length = 64,
         pattern = r"^[^\s\x00-\x1F\x7F-\x9F]([^\x00-\x1F\x7F-\x9F]*[^\s\x00-\x1F\x7F-\x9F])?$")]
     Sku,
+    "SKU",
     "1 to 64 bytes, no control characters and no surrounding whitespace",
     |text| (1..=64).contains(&text.len())
         && !text.chars().any(char::is_control)
@@ -68,6 +69,7 @@ name!(
     /// The caller's id for a buyer: 1 to 128 bytes of UTF-8, without control characters.
     #[schema(value_type = String, min_length = 1, max_length = 128, pattern = r"^[^\x00-\x1F\x7F-\x9F]+$")]
     UserId,
+    "user id",
     "1 to 128 bytes and no control characters",
     |text| (1..=128).contains(&text.len()) && !text.chars().any(char::is_control)
 );
@@ -108,14 +110,18 @@ impl From<OrderId> for String {
 }
 
 impl TryFrom<String> for OrderId {
-    type Error = uuid::Error;
+    type Error = &'static str;
 
-    fn try_from(text: String) -> Result<Self, uuid::Error> {
-        let (activity, purchase) = text.split_once('.').unwrap_or((&text, ""));
-        Ok(Self {
-            activity: activity.parse()?,
-            purchase: purchase.parse()?,
-        })
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let parse = |(activity, purchase): (&str, &str)| {
+            Some(Self {
+                activity: activity.parse().ok()?,
+                purchase: purchase.parse().ok()?,
+            })
+        };
+        text.split_once('.')
+            .and_then(parse)
+            .ok_or("an order id consists of two UUIDs, joined by a dot")
     }
 }
 

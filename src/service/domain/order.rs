@@ -44,12 +44,15 @@ pub struct Order {
     #[schema(nullable = false)]
     pub reason: Option<String>,
     pub lines: Vec<Line>,
+    #[serde(with = "crate::domain::time")]
     pub created_at: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
+    #[serde(default, with = "crate::domain::time::optional")]
     pub pay_deadline: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
+    #[serde(default, with = "crate::domain::time::optional")]
     pub closed_at: Option<Timestamp>,
 }
 
@@ -133,6 +136,7 @@ pub struct Correction {
     /// The number of live orders from which the new count was computed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live_orders: Option<i64>,
+    #[serde(with = "crate::domain::time")]
     pub at: Timestamp,
 }
 

@@ -1,10 +1,13 @@
 //! The concurrency control strategies and their properties. Validation, configuration, advice,
 //! fault expectations and tests all derive from [`Spec`].
 
+mod published;
 mod specs;
 
 use serde::{Deserialize, Serialize};
 use strum::{IntoEnumIterator, VariantArray};
+
+pub(crate) use self::published::PublishedResult;
 
 /// The concurrency control that protects an activity's stock.
 // Every lock protects the critical section in

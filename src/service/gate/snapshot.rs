@@ -18,6 +18,7 @@ pub struct Hold {
     #[serde(flatten)]
     pub order: NewOrder,
     /// The time of admission, by the clock of Redis.
+    #[serde(with = "crate::domain::time")]
     pub admitted_at: Timestamp,
     pub age_ms: i64,
 }

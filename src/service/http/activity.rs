@@ -1,21 +1,26 @@
 //! Routes that create, read and manage activities. An activity is one flash sale.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use jiff::{SignedDuration, Timestamp};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::extract::{AppState, Body, IdempotencyKey, Path, Query, pointer_of};
+use super::extract::{AppState, Body, IdempotencyKey, Path, Query, decode_fields};
 use super::page::{Page, PageQuery};
 use crate::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
-use crate::domain::activity::{Activity, ActivityState, Phase, Sku, is_units};
+use crate::domain::activity::{
+    Activity, ActivityFilter, ActivityState, Phase, Sku, check_name, is_units,
+};
 use crate::domain::error::{ProblemType, Refusal};
+use crate::domain::strategy::StrategyKind;
 use crate::store::NewTimes;
 
 /// An activity with its current state and stock.
@@ -83,23 +88,21 @@ pub(super) async fn create(
     State(app): AppState,
     Body(mut settings): Body<Map<String, Value>>,
 ) -> Result<impl IntoResponse, Refusal> {
-    remove_nulls(&mut settings);
+    let given: GivenSettings = decode_fields(&settings)?;
     let now = app.store.now().await?;
-    let ending_field = match settings.get("closes_at") {
-        Some(_) => "/closes_at",
-        None => "/opens_at",
-    };
-    fill_default_times(now, &mut settings)?;
-    let has_chosen_id = settings.contains_key("id");
+    let period = given.period(now)?;
+    settings.insert("opens_at".to_string(), json!(period.start));
+    settings.insert("closes_at".to_string(), json!(period.end));
 
-    let mut activity: Activity = serde_path_to_error::deserialize(Value::Object(settings))
-        .map_err(|error| Refusal::invalid_field(&pointer_of(&error), error))?;
+    let mut activity: Activity = decode_fields(&settings)?;
     if activity.closes_at <= now {
         let closes_at = activity.closes_at;
-        let why = format!("closes_at must be in the future, but is {closes_at}; it is now {now}");
-        return Err(Refusal::invalid_field(ending_field, why));
+        let why =
+            format!("closes_at must be in the future, but is {closes_at:.3}; it is now {now:.3}");
+        let pointer = given.closes_at.map_or("/opens_at", |_| "/closes_at");
+        return Err(Refusal::invalid_field(pointer, why));
     }
-    if has_chosen_id {
+    if given.id.is_some() {
         activity.isolate_keys();
     }
     let activity = app.create_activity(activity).await?;
@@ -110,44 +113,31 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, location, Json(activity)))
 }
 
-/// Removes each null that stands for a setting's default. A setting that is an `Option` needs no
-/// entry here.
-fn remove_nulls(settings: &mut Map<String, Value>) {
-    const SETTINGS: [&str; 6] = [
-        "opens_at",
-        "closes_at",
-        "pay_window_s",
-        "units_per_user_max",
-        "batch_max",
-        "booking",
-    ];
-    const LOCK_SETTINGS: [&str; 3] = ["ttl_ms", "wait_ms", "watchdog"];
-
-    settings.retain(|name, value| !(value.is_null() && SETTINGS.contains(&name.as_str())));
-    if let Some(Value::Object(lock)) = settings.get_mut("lock") {
-        lock.retain(|name, value| !(value.is_null() && LOCK_SETTINGS.contains(&name.as_str())));
-    }
+/// The settings whose absence matters beyond a constant default.
+#[derive(Deserialize)]
+struct GivenSettings {
+    id: Option<IgnoredAny>,
+    #[serde(default, with = "crate::domain::time::optional")]
+    opens_at: Option<Timestamp>,
+    #[serde(default, with = "crate::domain::time::optional")]
+    closes_at: Option<Timestamp>,
 }
 
-/// Defaults `opens_at` to the database's current time and `closes_at` to 24 hours after `opens_at`.
-fn fill_default_times(now: Timestamp, settings: &mut Map<String, Value>) -> Result<(), Refusal> {
-    let opens_at: Timestamp = match settings.get("opens_at") {
-        Some(opens_at) => serde_json::from_value(opens_at.clone()).map_err(invalid_opens_at)?,
-        None => now,
-    };
-    settings.insert("opens_at".to_string(), json!(opens_at));
-
-    if !settings.contains_key("closes_at") {
-        let day_later = opens_at
-            .checked_add(SignedDuration::from_hours(24))
-            .map_err(invalid_opens_at)?;
-        settings.insert("closes_at".to_string(), json!(day_later));
+impl GivenSettings {
+    /// Returns the period of the sale. By default, it opens `now` and lasts for 24 hours.
+    fn period(&self, now: Timestamp) -> Result<Range<Timestamp>, Refusal> {
+        let opens_at = self.opens_at.unwrap_or(now);
+        let day_later = opens_at.checked_add(SignedDuration::from_hours(24)).ok();
+        let closes_at = self.closes_at.or(day_later).ok_or_else(|| {
+            let why = format!(
+                "opens_at is too late: the sale would close a day later, and the latest supported \
+                 time is {:.3}",
+                Timestamp::MAX
+            );
+            Refusal::invalid_field("/opens_at", why)
+        })?;
+        Ok(opens_at..closes_at)
     }
-    Ok(())
-}
-
-fn invalid_opens_at(cause: impl std::fmt::Display) -> Refusal {
-    Refusal::invalid_field("/opens_at", format!("opens_at: {cause}"))
 }
 
 /// Read an activity
@@ -170,8 +160,9 @@ pub(super) async fn read(
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct PhasePageQuery {
+pub(super) struct ListQuery {
     phase: Option<Phase>,
+    strategy: Option<StrategyKind>,
     cursor: Option<Uuid>,
     limit: Option<i64>,
 }
@@ -185,34 +176,47 @@ pub(super) struct PhasePageQuery {
     operation_id = "list-activities",
     params(
         ("phase" = Option<Phase>, Query, description = "Selects only the activities in this phase."),
+        (
+            "strategy" = Option<StrategyKind>,
+            Query,
+            description = "Selects only the activities with this strategy.",
+        ),
         PageQuery<Uuid>,
     ),
     responses(Page<ActivityStatus>),
 )]
 pub(super) async fn list(
     State(app): AppState,
-    Query(PhasePageQuery {
+    Query(ListQuery {
         phase,
+        strategy,
         cursor,
         limit,
-    }): Query<PhasePageQuery>,
+    }): Query<ListQuery>,
 ) -> Result<Json<Page<ActivityStatus>>, Refusal> {
     let query = PageQuery { cursor, limit };
-    let activities = app.reads.activities(phase, cursor, query.limit()?).await?;
+    let filter = ActivityFilter { phase, strategy };
+    let activities = app.reads.activities(filter, cursor, query.limit()?).await?;
     let activities = activities.iter().map(ActivityStatus::from).collect();
     Ok(Json(query.page(activities, |activity| {
         activity.settings.id.to_string()
     })))
 }
 
-/// The settings that can change after an activity is created.
+/// The settings that can change after an activity is created. A value that equals the current one
+/// is no change.
 #[derive(Debug, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ActivityChange {
-    /// Allowed only before the opening. A time within the last 24 hours opens the activity immediately,
+    /// The new name, or an empty string to remove it. It can also change after the activity has ended.
+    #[schema(max_length = 100, pattern = r"^[^\x00-\x1F\x7F-\x9F]*$")]
+    name: Option<String>,
+    /// Can change only before the opening. A time within the last 24 hours opens the activity immediately,
     /// and an earlier one is refused.
+    #[serde(default, with = "crate::domain::time::optional")]
     opens_at: Option<Timestamp>,
     /// Must be in the future, and after `opens_at`.
+    #[serde(default, with = "crate::domain::time::optional")]
     closes_at: Option<Timestamp>,
     /// Each of the activity's SKUs may appear once. Its total stock must not exceed 100,000,000.
     #[schema(max_items = 100)]
@@ -236,7 +240,7 @@ struct AddedStock {
 
 /// Change an activity
 ///
-/// Moves its times, and adds or removes stock. Each idempotency key takes effect once.
+/// Renames it, moves its times, and adds or removes stock. Each idempotency key takes effect once.
 #[utoipa::path(
     patch,
     path = "/v1/activities/{id}",
@@ -257,6 +261,10 @@ pub(super) async fn change(
     Body(change): Body<ActivityChange>,
 ) -> Result<Json<ActivityStatus>, Refusal> {
     let key = IdempotencyKey::require(&headers)?;
+    if let Some(name) = change.name.as_deref().filter(|name| !name.is_empty()) {
+        check_name(name)?;
+    }
+
     let mut units = BTreeMap::new();
     for (field, lines, sign) in [("add", change.add, 1), ("remove", change.remove, -1)] {
         for (index, line) in lines.into_iter().enumerate() {
@@ -279,7 +287,11 @@ pub(super) async fn change(
         opens_at: change.opens_at,
         closes_at: change.closes_at,
     };
-    let request = ChangeRequest { units, times };
+    let request = ChangeRequest {
+        name: change.name,
+        units,
+        times,
+    };
     app.change_activity(id, &request, key).await?;
     read(State(app), Path(id)).await
 }

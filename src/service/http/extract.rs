@@ -1,34 +1,39 @@
 //! Request extractors that reject invalid input with a [`Refusal`] instead of axum's plain text.
 
-use std::error::Error;
-use std::iter::successors;
+mod decode;
+mod error;
+mod input;
+
 use std::sync::Arc;
 
-use axum::Json;
 use axum::body::{Bytes, HttpBody};
-use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_path_to_error::Segment;
+use serde_json::{Map, Value};
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::{ObjectBuilder, Required, Type};
 
+use self::error::InputError;
+use self::input::{Input, Member};
 use crate::app::App;
 use crate::domain::error::Refusal;
 
 pub(super) type AppState = State<Arc<App>>;
 
-/// A JSON body.
+/// A JSON body. A field that is null is absent, at any depth.
 pub struct Body<T>(pub T);
 
 impl<T: DeserializeOwned> Body<T> {
     /// Checks the media type and decodes the body, for the router and for the shortcut.
     pub(super) fn parse(headers: &HeaderMap, body: &[u8]) -> Result<T, Refusal> {
         require_json(headers)?;
-        // The second parser is slower, because it tracks the field that an error refers to.
-        serde_json::from_slice(body).or_else(|_invalid| Ok(Json::from_bytes(body)?.0))
+        let input: Input<'_> = serde_json::from_slice(body)
+            .map_err(|error| Refusal::invalid(format!("the body is not valid JSON: {error}")))?;
+        T::deserialize(&input).map_err(InputError::in_body)
     }
 }
 
@@ -39,9 +44,17 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
         let headers = std::mem::take(request.headers_mut());
         let body = Bytes::from_request(request, state)
             .await
-            .map_err(JsonRejection::from)?;
+            .map_err(|rejection| Refusal::invalid(rejection.body_text()))?;
         Self::parse(&headers, &body).map(Self)
     }
+}
+
+/// Decodes a body that a handler has received as a map, by the rules of [`Body`].
+pub(super) fn decode_fields<T: DeserializeOwned>(
+    fields: &Map<String, Value>,
+) -> Result<T, Refusal> {
+    let input = Input::deserialize(fields).map_err(Refusal::invalid)?;
+    T::deserialize(&input).map_err(InputError::in_body)
 }
 
 /// Fails unless the media type is `application/json`. Its parameters are ignored, because JSON has
@@ -57,15 +70,42 @@ pub(super) fn require_json(headers: &HeaderMap) -> Result<(), Refusal> {
     Ok(())
 }
 
-#[derive(FromRequestParts)]
-#[from_request(via(axum::extract::Path), rejection(Refusal))]
+/// The only parameter in a route's path.
 pub struct Path<T>(pub T);
 
-#[derive(FromRequestParts)]
-#[from_request(via(axum::extract::Query), rejection(Refusal))]
+impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Path<T> {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
+        let segment = axum::extract::Path::<String>::from_request_parts(parts, state)
+            .await
+            .map_err(|rejection| Refusal::invalid(rejection.body_text()))?;
+        T::deserialize(&Input::Parameter(&segment))
+            .map(Self)
+            .map_err(|error| error.in_path(&segment))
+    }
+}
+
+/// The query parameters.
 pub(super) struct Query<T>(pub T);
 
-/// A JSON body that may be empty. Unlike `Option<Json<T>>`, it never ignores a body that lacks a
+impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Refusal> {
+        let pairs = axum::extract::Query::<Vec<(String, String)>>::try_from_uri(&parts.uri)
+            .map_err(|rejection| Refusal::invalid(rejection.body_text()))?;
+        let parameters = pairs.iter().map(|(name, value)| Member {
+            name: name.into(),
+            value: Input::Parameter(value),
+        });
+        T::deserialize(&Input::Object(parameters.collect()))
+            .map(Self)
+            .map_err(InputError::in_query)
+    }
+}
+
+/// A JSON body that may be empty or null. Unlike `Option<Json<T>>`, it never ignores a body that lacks a
 /// content type.
 pub(super) struct OptionalBody<T>(pub Option<T>);
 
@@ -77,52 +117,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for OptionalBody<T> {
             return Ok(Self(None));
         }
         let Body(body) = Body::from_request(request, state).await?;
-        Ok(Self(Some(body)))
-    }
-}
-
-impl From<JsonRejection> for Refusal {
-    fn from(rejection: JsonRejection) -> Self {
-        match rejection {
-            JsonRejection::MissingJsonContentType(_) => Self::UnsupportedMediaType,
-            JsonRejection::JsonDataError(rejection) => {
-                let mut causes = successors(rejection.source(), |cause| (*cause).source());
-                match causes.find_map(|cause| cause.downcast_ref()) {
-                    Some(error) => Self::invalid_field(&pointer_of(error), rejection.body_text()),
-                    None => Self::invalid(rejection.body_text()),
-                }
-            }
-            rejection => Self::invalid(rejection.body_text()),
-        }
-    }
-}
-
-/// Returns the JSON Pointer to the field that is invalid, unknown or missing.
-pub(super) fn pointer_of(error: &serde_path_to_error::Error<serde_json::Error>) -> String {
-    let path = error.path().iter().filter_map(|segment| match segment {
-        Segment::Seq { index } => Some(index.to_string()),
-        Segment::Map { key } => Some(key.replace('~', "~0").replace('/', "~1")),
-        Segment::Enum { .. } | Segment::Unknown => None,
-    });
-    // The path ends at the parent of a missing field, which only the message names.
-    let message = error.inner().to_string();
-    let missing = message
-        .strip_prefix("missing field `")
-        .and_then(|rest| Some(rest.split_once('`')?.0.to_string()));
-    path.chain(missing)
-        .flat_map(|token| ["/".to_string(), token])
-        .collect()
-}
-
-impl From<PathRejection> for Refusal {
-    fn from(rejection: PathRejection) -> Self {
-        Self::invalid(rejection.body_text())
-    }
-}
-
-impl From<QueryRejection> for Refusal {
-    fn from(rejection: QueryRejection) -> Self {
-        Self::invalid(rejection.body_text())
+        Ok(Self(body))
     }
 }
 

@@ -95,6 +95,7 @@ pub(super) async fn read(
     }
 
     gauge!(metric::DATABASE_UP).set(u8::from(app.is_ready()));
+    gauge!(metric::DATABASE_WRITES_FAILING).set(u8::from(app.store.write_alarm().is_some()));
     for (name, is_stalled) in app.job_states() {
         gauge!(metric::JOB_STALLED, "name" => name).set(u8::from(is_stalled));
     }

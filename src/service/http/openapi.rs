@@ -248,7 +248,8 @@ impl Group {
             problems.extend(WRITE_PROBLEMS);
         }
         if let Some(body) = operation.get_mut("requestBody") {
-            body["description"] = json!("At most 16 KiB. Unknown fields are rejected.");
+            body["description"] =
+                json!("At most 16 KiB. Unknown fields are rejected, and null means absent.");
             problems.extend(BODY_PROBLEMS);
         }
         if let Some(declared) = remove_member(operation, "x-problems") {

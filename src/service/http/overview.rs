@@ -16,9 +16,11 @@ use uuid::Uuid;
 
 use super::activity::ActivityStatus;
 use super::extract::{AppState, Query};
+use super::page::PageQuery;
 use crate::app::{App, Oversold, Traffic};
-use crate::domain::activity::Phase;
+use crate::domain::activity::{ActivityFilter, Phase, Position};
 use crate::domain::error::{ProblemType, Refusal};
+use crate::domain::strategy::StrategyKind;
 
 const PAGE_SIZE: usize = 25;
 const CACHE_TTL: Duration = Duration::from_secs(1);
@@ -26,27 +28,30 @@ const CACHE_TTL: Duration = Duration::from_secs(1);
 const CACHE_ENTRIES_MAX: usize = 256;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Deserialize, utoipa::IntoParams)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Selection {
     /// Selects only this activity.
     activity: Option<Uuid>,
     /// The `next` field of the previous page.
-    cursor: Option<Uuid>,
+    cursor: Option<String>,
     /// Selects only the activities in this phase.
     phase: Option<Phase>,
+    /// Selects only the activities with this strategy.
+    strategy: Option<StrategyKind>,
 }
 
 /// The live state of some activities, and everything that needs an operator's attention.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct Overview {
     /// The database's time when the read began.
+    #[serde(with = "crate::domain::time")]
     read_at: Timestamp,
     items: Vec<ActivityOverview>,
     /// The cursor of the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<Uuid>,
+    next: Option<String>,
     /// This process's alarms for all activities, as in `/readyz`.
     #[schema(value_type = BTreeMap<String, String>)]
     alarms: BTreeMap<Uuid, String>,
@@ -76,10 +81,10 @@ struct SharedRead {
 
 impl Cache {
     /// Returns a read that started less than `max_age` ago, or else a new one.
-    fn join(&self, selection: Selection, max_age: Duration) -> Arc<SharedRead> {
+    fn join(&self, selection: &Selection, max_age: Duration) -> Arc<SharedRead> {
         let mut reads = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(read) = reads
-            .get(&selection)
+            .get(selection)
             .filter(|read| read.started.elapsed() < max_age)
         {
             return Arc::clone(read);
@@ -91,7 +96,7 @@ impl Cache {
         });
         reads.retain(|_, read| read.started.elapsed() < CACHE_TTL);
         if reads.len() < CACHE_ENTRIES_MAX {
-            reads.insert(selection, Arc::clone(&read));
+            reads.insert(selection.clone(), Arc::clone(&read));
         }
         read
     }
@@ -99,7 +104,8 @@ impl Cache {
 
 /// Read the overview
 ///
-/// Returns 25 activities per page with their stock, order rate and backlog, and all alarms.
+/// Returns 25 activities per page with their stock, order rate and backlog, and all alarms. Open and
+/// paused activities come first, then scheduled ones, and then the rest.
 /// Requests within one second share a read, unless they send `Cache-Control: no-cache`.
 #[utoipa::path(
     get,
@@ -115,7 +121,7 @@ pub(super) async fn read(
     headers: HeaderMap,
     Query(selection): Query<Selection>,
 ) -> Result<Response, Refusal> {
-    let read = cache.join(selection, max_age(&headers));
+    let read = cache.join(&selection, max_age(&headers));
     let result = read.result.get_or_init(|| load(&app, selection));
     match tokio::time::timeout(READ_TIMEOUT, result).await {
         Ok(Ok(overview)) => Ok(Json(overview).into_response()),
@@ -143,22 +149,30 @@ async fn load(app: &App, selection: Selection) -> Result<Overview, Refusal> {
         activity,
         cursor,
         phase,
+        strategy,
     } = selection;
-    let mut snapshots = match activity {
-        Some(_) if cursor.is_some() || phase.is_some() => {
+    let (snapshots, next) = match activity {
+        Some(_) if cursor.is_some() || phase.is_some() || strategy.is_some() => {
             return Err(Refusal::invalid(
-                "activity cannot be combined with cursor or phase",
+                "activity cannot be combined with cursor, phase or strategy",
             ));
         }
-        Some(id) => vec![Arc::unwrap_or_clone(app.reads.activity(id).await?)],
+        Some(id) => {
+            let snapshot = Arc::unwrap_or_clone(app.reads.activity(id).await?);
+            (vec![snapshot], None)
+        }
         None => {
+            let filter = ActivityFilter { phase, strategy };
+            let page = PageQuery {
+                cursor,
+                limit: None,
+            };
+            let after = page.position(Position::parse)?;
             app.reads
-                .activities(phase, cursor, PAGE_SIZE as i64 + 1)
+                .activities_running_first(filter, read_at, after, PAGE_SIZE)
                 .await?
         }
     };
-    let next = (snapshots.len() > PAGE_SIZE).then(|| snapshots[PAGE_SIZE - 1].settings.id);
-    snapshots.truncate(PAGE_SIZE);
 
     let traffic = app.traffic(&snapshots, read_at).await?;
     let oversold = app.oversold(&snapshots).await?;
@@ -175,7 +189,7 @@ async fn load(app: &App, selection: Selection) -> Result<Overview, Refusal> {
     Ok(Overview {
         read_at,
         items: items.collect(),
-        next,
+        next: next.map(|position| position.to_string()),
         alarms: app.alarms(),
         servers: app.servers.warnings(),
     })

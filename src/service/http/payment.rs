@@ -111,9 +111,9 @@ pub(super) struct RefundRequest {
 pub(super) async fn refund(
     State(app): AppState,
     Path(id): Path<OrderId>,
-    OptionalBody(request): OptionalBody<Option<RefundRequest>>,
+    OptionalBody(request): OptionalBody<RefundRequest>,
 ) -> Result<Json<Order>, Refusal> {
-    let units = match request.flatten().and_then(|request| request.restock) {
+    let units = match request.and_then(|request| request.restock) {
         Some(false) => RefundedUnits::WriteOff,
         Some(true) | None => RefundedUnits::Restock,
     };

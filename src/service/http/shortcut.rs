@@ -56,7 +56,7 @@ impl Shortcut {
     }
 }
 
-fn activity_of_purchase(request: &Request<Bytes>) -> Option<Uuid> {
+pub(super) fn activity_of_purchase<B>(request: &Request<B>) -> Option<Uuid> {
     if request.method() != Method::POST {
         return None;
     }

@@ -7,7 +7,7 @@ use strum::IntoEnumIterator;
 
 use super::extract::AppState;
 use crate::app::App;
-use crate::domain::strategy::{Feature, Profile, StrategyKind};
+use crate::domain::strategy::{Feature, Profile, PublishedResult, StrategyKind};
 use crate::strategy::Servers;
 
 /// A strategy and whether this process is configured to use it.
@@ -19,6 +19,9 @@ pub(super) struct StrategyStatus {
     /// The fault scenarios in which the strategy does not oversell with its default settings.
     /// `flashlock faults NAME` runs one.
     shown_by: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    published: Option<PublishedResult>,
     available: bool,
     /// The configuration that an unavailable strategy needs.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,6 +80,7 @@ fn status(app: &App, kind: StrategyKind) -> StrategyStatus {
         name: kind,
         profile: kind.profile(),
         shown_by: kind.evidence().map(String::from).collect(),
+        published: kind.published().cloned(),
         available: missing.is_none(),
         missing,
         options: options(kind, &app.servers),

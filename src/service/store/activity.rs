@@ -1,5 +1,7 @@
 //! Stores activities.
 
+mod list;
+
 use std::collections::HashMap;
 
 use jiff::Timestamp;
@@ -12,7 +14,7 @@ use uuid::Uuid;
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
 use super::{Decoder, Statement, Store, Tx, Workload, json, parse, text, time};
-use crate::domain::activity::{Activity, ActivityState, Phase};
+use crate::domain::activity::{Activity, ActivityState};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 
@@ -24,7 +26,7 @@ const WATCHED: Decoder<Watched> = Decoder {
     table: "activity",
     decode: decode_watched,
 };
-const COLUMNS: &str = "id, state, opens_at, closes_at, min_reader_version, key_suffix, terms";
+const COLUMNS: &str = "id, name, state, opens_at, closes_at, min_reader_version, key_suffix, terms";
 
 /// An activity that background jobs maintain, from a minute before it opens until it is settled.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +52,9 @@ impl Store {
 
     /// Inserts an open activity with its stock, or returns `ActivityExists`.
     pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
+        if let Some(name) = &activity.name {
+            self.check_name_encoding(name).await?;
+        }
         match self.insert_activity(activity).await {
             // A deadlock is a conflict too, so only a read shows that the id is taken.
             Err(Refusal::Conflict) if !self.activities_by_id(&[activity.id]).await?.is_empty() => {
@@ -59,12 +64,28 @@ impl Store {
         }
     }
 
+    /// Refuses a name that a PostgreSQL database with a legacy encoding cannot store.
+    pub(crate) async fn check_name_encoding(&self, name: &str) -> Result<(), Refusal> {
+        if self.can_encode(name) {
+            return Ok(());
+        }
+        let probe = self.dialect.sql("SELECT LENGTH(?)").bind(name.to_string());
+        match self.rows(probe).await {
+            Err(Refusal::InvalidRequest { .. }) => Err(Refusal::invalid_field(
+                "/name",
+                "name has a character that the database's encoding cannot represent",
+            )),
+            result => result.map(drop),
+        }
+    }
+
     async fn insert_activity(&self, activity: &Activity) -> Result<(), Refusal> {
         let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, \
-            min_reader_version, gate, deduct, key_suffix, terms) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+            min_reader_version, gate, deduct, key_suffix, name, terms) \
+            VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
         let insert = self
             .dialect
             .sql(insert)
@@ -78,7 +99,8 @@ impl Store {
             .bind(settings.min_reader_version())
             .bind(activity.gate.map(|gate| gate.to_string()))
             .bind(activity.deduct.to_string())
-            .bind(activity.key_suffix.clone());
+            .bind(activity.key_suffix.clone())
+            .bind(activity.name.clone().unwrap_or_default());
         tx.execute(insert.bind(json!(settings).to_string())).await?;
 
         if let Some(buckets) = activity.buckets {
@@ -101,6 +123,7 @@ impl Store {
             .bind(activity.closes_at.as_millisecond());
         tx.execute(insert.bind(json!(activity.skus).to_string()))
             .await?;
+        tx.begin_record(activity.id).await?;
         tx.commit().await
     }
 
@@ -130,32 +153,6 @@ impl Store {
             activities.insert(parse(&row, "id")?, settings);
         }
         Ok(activities)
-    }
-
-    /// Lists the activities, or those in one phase, in descending order of id. For generated ids,
-    /// that is newest first.
-    pub async fn activities(
-        &self,
-        phase: Option<Phase>,
-        after: Option<Uuid>,
-        limit: i64,
-    ) -> Result<Vec<(Activity, ActivityState)>, Refusal> {
-        let condition = match phase {
-            None => "TRUE",
-            Some(Phase::Closed) => "state = 'CLOSED'",
-            Some(Phase::Ended) => "state <> 'CLOSED' AND closes_at <= {now}",
-            Some(Phase::Scheduled) => {
-                "state <> 'CLOSED' AND opens_at > {now} AND closes_at > {now}"
-            }
-            Some(Phase::Open) => "state = 'OPEN' AND opens_at <= {now} AND closes_at > {now}",
-            Some(Phase::Paused) => "state = 'PAUSED' AND opens_at <= {now} AND closes_at > {now}",
-        };
-        let select = &format!(
-            "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} \
-             AND {condition} AND id < ? ORDER BY id DESC LIMIT ?"
-        );
-        let after = after.map_or("~".to_string(), |id| id.to_string());
-        self.read_page_by_id(&ACTIVITY, select, &after, limit).await
     }
 
     /// Sets the state. Returns `false` if the activity has been closed, which is permanent.
@@ -251,6 +248,7 @@ impl Tx {
 
 fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
     let mut activity = Activity::from(json::<Settings>(row, "terms")?);
+    activity.name = Some(text(row, "name")?).filter(|name| !name.is_empty());
     activity.key_suffix = text(row, "key_suffix")?;
     activity.opens_at = time(row, "opens_at")?;
     activity.closes_at = time(row, "closes_at")?;

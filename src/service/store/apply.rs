@@ -52,7 +52,10 @@ impl Store {
         if stock.asked_at.elapsed() > TRANSACTION_MAX {
             return Err(Refusal::BUSY);
         }
-        match connection.rows(statement).await {
+        match connection
+            .write_returning(self.write_kind(), statement)
+            .await
+        {
             Ok(rows) => batch.into_booked(&rows),
             Err(Refusal::Conflict) => Err(write.rejected()),
             // The server may have committed before the connection failed.
@@ -116,7 +119,7 @@ impl Tx {
     }
 
     /// Allocates stock to purchases, and makes this transaction their booking.
-    fn allocate<'a>(
+    pub(super) fn allocate<'a>(
         &mut self,
         activity: &Activity,
         purchases: &[Arc<NewOrder>],
@@ -124,7 +127,9 @@ impl Tx {
     ) -> Result<BookingBatch<'a>, Refusal> {
         self.begun = self.begun.min(stock.asked_at);
         self.is_sale = true;
-        BookingBatch::allocate(activity, purchases, stock, &self.tickets)
+        let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
+        self.has_changes |= !batch.is_empty();
+        Ok(batch)
     }
 
     /// Changes one SKU's count by `delta`, or returns `Conflict` if the condition of `write` fails.

@@ -79,11 +79,12 @@ impl Store {
         }
     }
 
-    /// Marks the change as applied and moves the times in one transaction, unless a replay has
-    /// already done so. Returns `false` if the times can no longer move as requested.
+    /// Marks the change as applied, sets the name and moves the times in one transaction, unless a
+    /// replay has already done so. Returns `false` if the times can no longer move as requested.
     pub(crate) async fn finish_change(
         &self,
         key: ChangeKey,
+        name: Option<&str>,
         times: NewTimes,
     ) -> Result<bool, Refusal> {
         let mut tx = self.isolated(Workload::Stock(key.activity)).begin().await?;
@@ -94,11 +95,13 @@ impl Store {
             .sql(mark)
             .bind(key.activity.to_string())
             .bind(key.id.to_string());
-        if tx.execute(mark).await? == 1
-            && !times.is_empty()
-            && !tx.set_times(key.activity, times).await?
-        {
-            return Ok(false);
+        if tx.execute(mark).await? == 1 {
+            if !times.is_empty() && !tx.set_times(key.activity, times).await? {
+                return Ok(false);
+            }
+            if let Some(name) = name {
+                tx.set_name(key.activity, name).await?;
+            }
         }
         tx.commit().await?;
         Ok(true)
@@ -106,6 +109,15 @@ impl Store {
 }
 
 impl Tx {
+    async fn set_name(&mut self, id: Uuid, name: &str) -> Result<(), Refusal> {
+        let update = self
+            .dialect
+            .sql("UPDATE activity SET name = ? WHERE id = ?")
+            .bind(name.to_string())
+            .bind(id.to_string());
+        self.execute(update).await.map(drop)
+    }
+
     /// Returns `false` if a time that would move has passed, or the new period is empty or over.
     async fn set_times(&mut self, id: Uuid, times: NewTimes) -> Result<bool, Refusal> {
         let opens_at = times.opens_at.map(Timestamp::as_millisecond);

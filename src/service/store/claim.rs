@@ -5,7 +5,7 @@ use std::time::Instant;
 use sqlx::any::AnyRow;
 
 use super::error::may_be_limit;
-use super::{Dialect, Store, text};
+use super::{Dialect, Store, WriteKind, text};
 use crate::domain::error::Refusal;
 
 /// A table whose rows become due at a stored time.
@@ -61,7 +61,7 @@ impl Store {
                  SELECT {columns} FROM due"
             );
             return self
-                .execute_returning(self.dialect.sql(&claim).bind(limit))
+                .execute_returning(WriteKind::Lease, self.dialect.sql(&claim).bind(limit))
                 .await;
         }
 
@@ -99,6 +99,7 @@ impl Store {
         limit: i64,
     ) -> Result<Vec<AnyRow>, Refusal> {
         let mut tx = self.begin().await?;
+        tx.kind = WriteKind::Lease;
         let rows = tx.rows(self.dialect.sql(select).bind(limit)).await?;
         if !rows.is_empty() {
             let ids = rows

@@ -1,6 +1,7 @@
 //! Opens database connections, and prepares their sessions.
 
 mod failover;
+mod lock_table;
 
 use std::io;
 use std::path::PathBuf;
@@ -14,9 +15,11 @@ use sqlx::{AnyConnection, AnyPool, AssertSqlSafe, Connection, Error, Executor};
 use tokio::time::{sleep, timeout};
 
 use self::failover::Failover;
+use self::lock_table::LockTable;
 use super::cluster::MultiWriter;
 use super::dialect::Dialect;
 use super::url_file::UrlFile;
+use super::write_failures::WriteFailures;
 use crate::tls::{DatabaseHost, DatabaseUrl};
 
 /// The longest wait for a free connection, or for a server that is starting.
@@ -69,6 +72,7 @@ struct ServerState {
     multi_writer: Mutex<Option<MultiWriter>>,
     /// Increases when the connections that are open have to be replaced.
     generation: AtomicU64,
+    write_failures: WriteFailures,
 }
 
 impl Connector {
@@ -150,6 +154,10 @@ impl Connector {
             self.retire(self.generation());
         }
         Ok(cluster)
+    }
+
+    pub(super) fn write_failures(&self) -> &WriteFailures {
+        &self.server.write_failures
     }
 
     pub(super) fn generation(&self) -> u64 {
@@ -254,7 +262,7 @@ impl Connector {
     }
 
     /// Returns a lock backend on this database. It connects on first use.
-    pub(crate) fn lock_backend(&self) -> Result<Database, Error> {
+    pub(crate) fn lock_backend(&self) -> Result<LockTable, Error> {
         let connector = self.clone();
         let inspector = self.clone();
         let pool = AnyPoolOptions::new()
@@ -289,7 +297,10 @@ impl Connector {
         }
 
         let begin = self.is_behind_pooler().then(|| self.begin_behind_pooler());
-        Ok(Database::new(pool).with_pooler_transaction(begin))
+        Ok(LockTable {
+            backend: Database::new(pool).with_pooler_transaction(begin),
+            connector: self.clone(),
+        })
     }
 
     /// Watches the URL's file, and passes new credentials to `pool`, which opens its connections by
@@ -403,7 +414,7 @@ fn is_starting(error: &Error) -> bool {
 }
 
 /// Runs `call` with a deadline.
-pub(super) async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {

@@ -213,6 +213,16 @@ impl Dialect {
         )
     }
 
+    /// Returns `table` for a `FROM` clause that reads it only through `index`. PostgreSQL has no such
+    /// hint.
+    pub(super) fn through_index(self, table: &str, index: &str) -> String {
+        match self {
+            Self::Sqlite => format!("{table} INDEXED BY {index}"),
+            Self::Postgres => table.to_string(),
+            Self::Mariadb | Self::Mysql => format!("{table} FORCE INDEX ({index})"),
+        }
+    }
+
     /// Returns the SQL that a migration runs after [`Self::session`]. Statements may run long, but
     /// lock waits stay short, because purchases queue behind a waiting DDL statement.
     pub(super) fn migration_session(self) -> &'static str {

@@ -24,6 +24,7 @@ pub struct EventRow {
 #[derive(Serialize)]
 struct Payload<'a> {
     data: &'a Order,
+    #[serde(with = "crate::domain::time")]
     timestamp: Timestamp,
     r#type: &'static str,
 }

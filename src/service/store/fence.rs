@@ -5,11 +5,13 @@ use std::time::Instant;
 use futures::FutureExt;
 use uuid::Uuid;
 
+use super::dialect::Repeatable;
 use super::error::UNAVAILABLE;
 use super::script::{Literal, Script};
 use super::settings::READER_VERSION;
 use super::stock::{COLUMNS, StockWrite, decode_stock};
 use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
+use super::write_failures::WriteKind;
 use super::{Dialect, Fence, Statement, Stock, Store, Template};
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
@@ -96,6 +98,7 @@ impl Store {
         ));
 
         let mut tx = self.begin().await?;
+        tx.kind = WriteKind::FenceClaim;
         if tx.execute(rows.bind(claim.bind(token).bind(token))).await? == 0 {
             return Err(Refusal::Conflict);
         }
@@ -132,8 +135,11 @@ impl Store {
         let claim = self.pool.get_after(|connection| {
             let script = script.clone();
             async move {
+                connection.write = Some(WriteKind::FenceClaim);
                 let reply = connection.script(&script).await;
-                if reply.is_err() && connection.is_reusable {
+                if reply.is_ok() {
+                    connection.confirm_write();
+                } else if connection.is_reusable {
                     let _closed_on_failure = connection.end("ROLLBACK").await;
                 }
                 match reply.map_err(Refusal::from) {
@@ -200,7 +206,12 @@ impl Store {
             .bind(rows.activity.to_string())
             .bind(rows.sku.map(Sku::to_string));
         let _permit = self.workload_permit().await?;
-        let rows = self.rows(claim).await?;
+        let claim = Repeatable::new(claim)?;
+        let write = self.pool.get_after(|connection| {
+            let kind = WriteKind::FenceClaim;
+            connection.write_returning(kind, claim.statement()).boxed()
+        });
+        let (_, rows) = write.await?;
         if rows.is_empty() {
             return Err(Refusal::Conflict);
         }

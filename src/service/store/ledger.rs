@@ -6,13 +6,12 @@ use std::fmt;
 
 use jiff::Timestamp;
 use serde::Serialize;
-use sqlx::Row;
 use uuid::Uuid;
 
 use super::correction::{self, CORRECTION};
 use super::order::{self, ORDER};
-use super::page::{Direction, TimeList};
-use super::{Decoder, Dialect, Store, text, time};
+use super::page::{Direction, TimeList, TimePage};
+use super::{Decoder, Dialect, Store, time};
 use crate::domain::activity::{Deduct, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, Order, OrderId};
@@ -32,6 +31,7 @@ pub struct LedgerEntry {
     units: i64,
     /// Absent for the initial stock.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(with = "crate::domain::time::optional")]
     at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     order_id: Option<OrderId>,
@@ -153,13 +153,8 @@ impl Store {
             start: after.unwrap_or(LedgerPosition::FIRST),
             limit,
         };
-        // Releases are read first, so that none appears without its deduction.
-        for source in [Source::ClosedOrders, Source::BookedOrders] {
-            for (order, at) in reader.read(source, &MOVEMENT, order::COLUMNS).await? {
-                entries.extend(order_entries(source, &order, at));
-            }
-        }
-        let corrections = reader.read(Source::Corrections, &CORRECTION, correction::COLUMNS);
+        entries.extend(reader.read_order_entries().await?);
+        let corrections = reader.read(Source::Corrections, &CORRECTION, correction::COLUMNS, None);
         entries.extend(corrections.await?.into_iter().map(correction_entry));
 
         entries.retain(|entry| Some(entry.position) > after);
@@ -170,66 +165,104 @@ impl Store {
 }
 
 impl PageReader<'_> {
+    async fn read_order_entries(&self) -> Result<Vec<LedgerEntry>, Refusal> {
+        let read = |source, end_ms| self.read(source, &MOVEMENT, order::COLUMNS, end_ms);
+
+        // If deductions fill the page, the search for releases ends with them. It would otherwise
+        // pass over all later rejected orders, for every page.
+        let mut booked = read(Source::BookedOrders, None).await?;
+        let overflow = booked.get(self.limit as usize);
+        let end_ms = overflow.map(|(_, at)| at.as_millisecond());
+        let closed = read(Source::ClosedOrders, end_ms).await?;
+        if end_ms.is_none() {
+            // An order may have been booked and closed meanwhile, and no release may appear without
+            // its deduction.
+            booked = read(Source::BookedOrders, None).await?;
+        }
+
+        let mut entries = Vec::new();
+        for (source, orders) in [
+            (Source::BookedOrders, booked),
+            (Source::ClosedOrders, closed),
+        ] {
+            for (order, at) in orders {
+                entries.extend(order_entries(source, &order, at));
+            }
+        }
+        Ok(entries)
+    }
+
     async fn read<T>(
         &self,
         source: Source,
         decoder: &Decoder<T>,
         columns: &str,
+        end_ms: Option<i64>,
     ) -> Result<Vec<T>, Refusal> {
         let dialect = self.store.dialect;
-        let deducted = &*deducted_orders(dialect);
         let (table, time, filter) = match (source, self.deduct) {
-            (Source::BookedOrders, Deduct::OnOrder) => {
-                ("orders", "created_at", "state <> 'REJECTED'")
-            }
-            (Source::BookedOrders, Deduct::OnPayment) => (deducted, "deducted_at", "TRUE"),
-            (Source::ClosedOrders, Deduct::OnOrder) => ("orders", "closed_at", "state = 'CLOSED'"),
-            (Source::ClosedOrders, Deduct::OnPayment) => (deducted, "released_at", "TRUE"),
-            (Source::Settings | Source::Corrections, _) => ("correction", "created_at", "TRUE"),
+            (Source::BookedOrders, Deduct::OnOrder) => (
+                dialect.through_index("orders", "orders_created"),
+                "created_at",
+                "state <> 'REJECTED'",
+            ),
+            (Source::BookedOrders, Deduct::OnPayment) => (
+                deducted_orders(dialect, "deduction_activity"),
+                "deducted_at",
+                "TRUE",
+            ),
+            (Source::ClosedOrders, Deduct::OnOrder) => (
+                dialect.through_index("orders", "orders_closed"),
+                "closed_at",
+                "state = 'CLOSED'",
+            ),
+            (Source::ClosedOrders, Deduct::OnPayment) => (
+                deducted_orders(dialect, "deduction_released"),
+                "released_at",
+                "TRUE",
+            ),
+            (Source::Settings | Source::Corrections, _) => (
+                dialect.through_index("correction", "correction_activity"),
+                "created_at",
+                "TRUE",
+            ),
         };
         let list = TimeList {
             columns,
-            table,
+            table: &table,
             key: "activity_id",
             filter,
             time,
             direction: Direction::OldestFirst,
         };
-        let select = list.page_query(dialect);
-
-        // The first row may belong entirely to the previous page.
-        let page = self.store.read_page(decoder, self.limit + 1, |last_row| {
-            let (at_ms, id) = match last_row {
-                Some(row) => (row.try_get("entry_at")?, text(row, "id")?),
-                None => (
-                    self.start.at_ms,
-                    self.start.last_finished_row(source).to_string(),
-                ),
-            };
-            let select = self
-                .store
-                .dialect
-                .sql(&select)
-                .bind(self.activity.to_string());
-            Ok(select.bind(at_ms).bind(at_ms).bind(id))
-        });
-        page.await
+        let page = TimePage {
+            key: self.activity.to_string(),
+            after_ms: self.start.at_ms,
+            after_id: self.start.last_finished_row(source).to_string(),
+            end_ms,
+            // The first row may belong entirely to the previous page.
+            limit: self.limit + 1,
+        };
+        self.store.read_time_page(decoder, &list, &page).await
     }
 }
 
-/// Returns the join of the deductions with their orders.
-fn deducted_orders(dialect: Dialect) -> String {
-    let orders = match dialect {
-        // With a plain join, a plan from before the sale could start with all of its orders.
+/// Returns the join of the deductions with their orders. It starts with `index` of the deductions,
+/// because a plan from before the sale could start with all of its orders.
+fn deducted_orders(dialect: Dialect, index: &str) -> String {
+    let join = match dialect {
         Dialect::Postgres => {
-            "LATERAL (SELECT user_id, state, reason, cart, created_at, pay_deadline, closed_at \
+            "JOIN LATERAL (SELECT user_id, state, reason, cart, created_at, pay_deadline, closed_at \
              FROM orders WHERE id = d.id LIMIT 1) o ON TRUE"
         }
-        Dialect::Sqlite | Dialect::Mariadb | Dialect::Mysql => "orders USING (id, activity_id)",
+        Dialect::Sqlite => "CROSS JOIN orders USING (id, activity_id)",
+        Dialect::Mariadb | Dialect::Mysql => {
+            "STRAIGHT_JOIN orders FORCE INDEX (PRIMARY) USING (id, activity_id)"
+        }
     };
+    let deductions = dialect.through_index("deduction", index);
     format!(
-        "(SELECT order_id AS id, activity_id, deducted_at, released_at FROM deduction) d \
-         JOIN {orders}"
+        "(SELECT order_id AS id, activity_id, deducted_at, released_at FROM {deductions}) d {join}"
     )
 }
 

@@ -12,9 +12,9 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::claim::{ClaimOrder, Queue};
-use super::page::{Direction, TimeList};
+use super::page::{Direction, TimeList, TimePage};
 use super::settings::READER_VERSION;
-use super::{Decoder, Statement, Store, json, parse, text, time, time_or_null};
+use super::{Decoder, Store, json, parse, time, time_or_null};
 use crate::domain::activity::UserId;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
@@ -29,7 +29,8 @@ pub(super) const ORDER: Decoder<Order> = Decoder {
 };
 pub(super) const COLUMNS: &str =
     "id, activity_id, user_id, state, reason, cart, created_at, pay_deadline, closed_at";
-/// The tables that have [`COLUMNS`]. Only rejected orders are in the second.
+/// The tables that have [`COLUMNS`], and the indexes `TABLE_created` and `TABLE_user`. Only rejected
+/// orders are in the second.
 const TABLES: [&str; 2] = ["orders", "order_tombstone"];
 /// An overdue order is leased to one process for this long.
 const EXPIRY_LEASE_MS: i64 = 10_000;
@@ -97,26 +98,27 @@ impl Store {
         before: Option<(Timestamp, Uuid)>,
         limit: i64,
     ) -> Result<Vec<Order>, Refusal> {
-        let (store, column, of) = match of {
-            OrdersOf::Activity(id) => (self.without_sorts(), "activity_id", id.to_string()),
-            OrdersOf::User(user) => (self.clone(), "user_id", user.to_string()),
+        let (column, index, key) = match of {
+            OrdersOf::Activity(id) => ("activity_id", "created", id.to_string()),
+            OrdersOf::User(user) => ("user_id", "user", user.to_string()),
         };
         let start = before.unwrap_or((Timestamp::MAX, Uuid::max()));
+        let page = page_after(key, start, limit);
+        let store = self.without_sorts();
+
         let mut orders = Vec::new();
         for table in TABLES {
             let list = TimeList {
                 columns: COLUMNS,
-                table,
+                table: &self
+                    .dialect
+                    .through_index(table, &format!("{table}_{index}")),
                 key: column,
                 filter: "TRUE",
                 time: "created_at",
                 direction: Direction::NewestFirst,
             };
-            let select = list.page_query(self.dialect);
-            let page = store.read_page(&ORDER, limit, |last| {
-                bind_position(self.dialect.sql(&select).bind(of.clone()), last, start)
-            });
-            orders.extend(page.await?);
+            orders.extend(store.read_time_page(&ORDER, &list, &page).await?);
         }
         Ok(first_by_key(orders, limit, |order| {
             Reverse((order.created_at, order.id.purchase))
@@ -129,6 +131,7 @@ impl Store {
         prefix: &str,
         limit: i64,
     ) -> Result<Vec<Order>, Refusal> {
+        let store = self.without_sorts();
         let mut orders = Vec::new();
         for table in TABLES {
             let select = format!(
@@ -136,7 +139,7 @@ impl Store {
             );
             let select = self.dialect.sql(&select).bind(prefix.to_string());
             // `~` sorts after every character of a UUID.
-            let rows = self
+            let rows = store
                 .rows(select.bind(format!("{prefix}~")).bind(limit))
                 .await?;
             orders.extend(self.decode_readable(&ORDER, &rows));
@@ -179,22 +182,20 @@ impl Store {
         since: (Timestamp, Uuid),
         limit: i64,
     ) -> Result<Vec<(Timestamp, Uuid, UserId)>, Refusal> {
+        let page = page_after(activity.to_string(), since, limit);
         let mut buyers = Vec::new();
         for table in TABLES {
             let list = TimeList {
                 columns: "created_at, id, activity_id, user_id",
-                table,
+                table: &self
+                    .dialect
+                    .through_index(table, &format!("{table}_created")),
                 key: "activity_id",
                 filter: "TRUE",
                 time: "created_at",
                 direction: Direction::OldestFirst,
             };
-            let select = list.page_query(self.dialect);
-            let page = self.read_page(&BUYER, limit, |last| {
-                let select = self.dialect.sql(&select).bind(activity.to_string());
-                bind_position(select, last, since)
-            });
-            buyers.extend(page.await?);
+            buyers.extend(self.read_time_page(&BUYER, &list, &page).await?);
         }
         Ok(first_by_key(buyers, limit, |(created_at, purchase, _)| {
             (*created_at, *purchase)
@@ -217,17 +218,14 @@ fn decode_buyer(row: &AnyRow) -> Result<(Timestamp, Uuid, UserId), sqlx::Error> 
     ))
 }
 
-/// Binds the position that a page continues from: the last row read, or else `start`.
-fn bind_position(
-    select: Statement,
-    last_row: Option<&AnyRow>,
-    start: (Timestamp, Uuid),
-) -> Result<Statement, sqlx::Error> {
-    let (created_at, id) = match last_row {
-        Some(row) => (row.try_get("created_at")?, text(row, "id")?),
-        None => (start.0.as_millisecond(), start.1.to_string()),
-    };
-    Ok(select.bind(created_at).bind(created_at).bind(id))
+fn page_after(key: String, (created_at, purchase): (Timestamp, Uuid), limit: i64) -> TimePage {
+    TimePage {
+        key,
+        after_ms: created_at.as_millisecond(),
+        after_id: purchase.to_string(),
+        end_ms: None,
+        limit,
+    }
 }
 
 /// Indexes rows of the `orders` table.

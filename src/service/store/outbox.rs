@@ -209,10 +209,20 @@ impl Store {
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<DeadLetter>, Refusal> {
-        let select = "SELECT id, order_id, payload, last_error FROM outbox \
-                      WHERE next_at IS NULL AND id > ? ORDER BY id LIMIT ?";
+        let index = if self.dialect.is_mysql_family() {
+            "outbox_next"
+        } else {
+            "outbox_dead"
+        };
+        let select = format!(
+            "SELECT id, order_id, payload, last_error FROM {} \
+             WHERE next_at IS NULL AND id > ? ORDER BY id LIMIT ?",
+            self.dialect.through_index("outbox", index)
+        );
         let after = after.map(|id| id.to_string()).unwrap_or_default();
-        self.read_page_by_id(&DEAD_LETTER, select, &after, limit)
+        let store = self.without_sorts();
+        store
+            .read_page_by_id(&DEAD_LETTER, &select, &after, limit)
             .await
     }
 

@@ -41,6 +41,7 @@ pub(crate) struct Refund {
     pub order_id: OrderId,
     pub provider: String,
     pub provider_txn: String,
+    #[serde(with = "crate::domain::time")]
     pub created_at: Timestamp,
 }
 
@@ -208,10 +209,23 @@ impl Store {
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<Refund>, Refusal> {
-        let select = "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM \
-            payment WHERE outcome = 'REFUND_DUE' AND id > ? ORDER BY id LIMIT ?";
+        let rest = match self.dialect {
+            // With an equality, the primary key would have the requested order too.
+            Dialect::Postgres => {
+                "(outcome, id) > ('REFUND_DUE', ?) AND outcome <= 'REFUND_DUE' ORDER BY outcome, id"
+            }
+            Dialect::Sqlite | Dialect::Mariadb | Dialect::Mysql => {
+                "outcome = 'REFUND_DUE' AND id > ? ORDER BY id"
+            }
+        };
+        let select = format!(
+            "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM {} \
+             WHERE {rest} LIMIT ?",
+            self.dialect.through_index("payment", "payment_outcome")
+        );
         let after = after.map(|id| id.to_string()).unwrap_or_default();
-        self.read_page_by_id(&REFUND, select, &after, limit).await
+        let store = self.without_sorts();
+        store.read_page_by_id(&REFUND, &select, &after, limit).await
     }
 
     /// Records that a refund has been made. Repeating this has no effect.

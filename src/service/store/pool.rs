@@ -21,6 +21,7 @@ use super::dialect::{Dialect, Statement};
 use super::error::{DECLINED, UNAVAILABLE, may_have_run, of_commit, unavailable};
 use super::places::{Place, Places};
 use super::script::{Reply, Script, Stop};
+use super::write_failures::WriteKind;
 use crate::domain::error::Refusal;
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
@@ -75,6 +76,8 @@ pub(super) struct Connection {
     /// False while a statement is in flight, and after the server has proved unreachable or
     /// read-only, or has failed to end a transaction.
     pub(super) is_reusable: bool,
+    /// The write that the current requests belong to, and against which their errors count.
+    pub(super) write: Option<WriteKind>,
     route: Route,
     connector: Connector,
     idle: IdleList,
@@ -244,6 +247,7 @@ impl Pool {
         Ok(Connection {
             session: Some(session.map_err(|error| unavailable(&error))?),
             is_reusable: true,
+            write: None,
             route,
             connector: self.connector.clone(),
             idle: self.idle.clone(),
@@ -292,6 +296,25 @@ impl Connection {
         let rows = timeout(STATEMENT_MAX, statement.fetch_all(self.start()?)).await;
         let rows = self.finish(rows).await;
         self.leave(rows).await
+    }
+
+    /// Runs a write that commits by itself, and returns its rows.
+    pub(super) async fn write_returning(
+        &mut self,
+        kind: WriteKind,
+        statement: Statement,
+    ) -> Result<Vec<AnyRow>, Refusal> {
+        self.write = Some(kind);
+        let rows = self.rows(statement).await?;
+        self.confirm_write();
+        Ok(rows)
+    }
+
+    /// Records that the current [`Self::write`] has committed.
+    pub(super) fn confirm_write(&mut self) {
+        if let Some(kind) = self.write.take() {
+            self.connector.write_failures().record_success(kind);
+        }
     }
 
     /// Runs a read in a transaction of its own, after the `SET LOCAL` in `settings`.
@@ -462,6 +485,9 @@ impl Connection {
             return Err(DECLINED);
         }
 
+        if let (Some(kind), Err(error)) = (self.write, &result) {
+            self.connector.write_failures().record_error(kind, error);
+        }
         let result = result.map_err(Refusal::from);
         let is_new = |session: &Session| session.opened_at.elapsed() < DECLINING_AGE_MAX;
         self.is_reusable = match &result {

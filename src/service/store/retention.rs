@@ -91,6 +91,7 @@ impl Store {
 
         let mut tx = self.begin().await?;
         for (table, column) in [
+            ("activity_result", "activity_id"),
             ("stock_bucket", "activity_id"),
             ("activity_sku", "activity_id"),
             ("activity", "id"),

@@ -187,6 +187,8 @@ impl From<Activity> for Settings {
         // There is no `..`, so that a new setting cannot be left unstored.
         let Activity {
             id,
+            // The name has a column of its own, which older processes ignore.
+            name: _,
             strategy,
             guard,
             lock,
@@ -249,6 +251,7 @@ impl From<Settings> for Activity {
     fn from(stored: Settings) -> Self {
         Self {
             id: stored.id,
+            name: None,
             strategy: stored.strategy,
             guard: stored.guard,
             lock: stored.lock.map(

@@ -16,6 +16,7 @@ use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Line, Transition};
 use crate::metric;
+use crate::tally::count_rejected_write;
 
 pub(super) const COLUMNS: &str = "state, opens_at, closes_at, min_reader_version, {now} AS now_ms, sku, \
     total, fence_generation, fence";
@@ -45,6 +46,7 @@ impl StockWrite {
     pub(super) fn rejected(self) -> Refusal {
         if let Self::Fenced { .. } = self {
             metrics::counter!(metric::FENCE_REFUSALS).increment(1);
+            count_rejected_write();
         }
         Refusal::Conflict
     }

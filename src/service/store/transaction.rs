@@ -20,12 +20,13 @@ use uuid::Uuid;
 use super::Store;
 use super::cluster::MultiWriter;
 use super::dialect::{Dialect, Statement};
-use super::error::of_commit;
+use super::error::{of_commit, of_sqlite_commit};
 use super::places;
 use super::pool::Connection;
 use super::script::{Reply, Script, Stop};
 use super::tag::COMMIT;
 use super::ticket::Tickets;
+use super::write_failures::WriteKind;
 use crate::domain::error::Refusal;
 
 /// A transaction that has taken longer is rolled back. This bounds how far back a scan for new
@@ -45,6 +46,9 @@ pub struct Tx {
     pub(super) release: Option<&'static str>,
     /// Whether the transaction books orders, which requires the activity to be open.
     pub(super) is_sale: bool,
+    pub(super) kind: WriteKind,
+    /// Whether the transaction changes a row. An empty one commits even on a full disk.
+    pub(super) has_changes: bool,
     pub(super) ignores_closing_time: bool,
     pub(super) tickets: Tickets,
     /// Whether `BEGIN` has yet to be sent, with the first script.
@@ -83,7 +87,10 @@ impl Store {
 
         let (connection, ()) = self
             .pool
-            .get_after(|connection| connection.begin(begin).boxed())
+            .get_after(|connection| {
+                connection.write = Some(self.write_kind());
+                connection.begin(begin).boxed()
+            })
             .await?;
         let tx = self.transaction(begun, connection, permit);
         self.claim_tickets()?;
@@ -120,6 +127,8 @@ impl Store {
             begun,
             release: None,
             is_sale: false,
+            kind: self.write_kind(),
+            has_changes: false,
             ignores_closing_time: self.ignores_closing_time,
             tickets: self.tickets.clone(),
             is_begin_pending: false,
@@ -139,7 +148,11 @@ impl Tx {
             return Ok(self.run_script(script, &[], Commit::Auto).await?);
         }
         self.check_age()?;
-        self.start_request()?.end(COMMIT).await.map_err(of_commit)?;
+        let classify = match self.dialect {
+            Dialect::Sqlite => of_sqlite_commit,
+            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => of_commit,
+        };
+        self.start_request()?.end(COMMIT).await.map_err(classify)?;
         self.end().await;
         Ok(())
     }
@@ -199,6 +212,7 @@ impl Tx {
     pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
         let changed = self.start_request()?.execute(statement).await?;
         self.is_in_doubt = false;
+        self.has_changes |= changed > 0;
         Ok(changed)
     }
 
@@ -208,7 +222,9 @@ impl Tx {
         if self.is_begin_pending || std::mem::replace(&mut self.is_in_doubt, true) {
             return Err(Refusal::Internal);
         }
-        self.connection.as_mut().ok_or(Refusal::Internal)
+        let connection = self.connection.as_mut().ok_or(Refusal::Internal)?;
+        connection.write = Some(self.kind);
+        Ok(connection)
     }
 
     fn check_age(&self) -> Result<(), Refusal> {
@@ -220,7 +236,13 @@ impl Tx {
 
     /// Returns the connection of a committed transaction to the pool.
     async fn end(&mut self) {
-        if let (Some(mut connection), Some(release)) = (self.connection.take(), self.release) {
+        let Some(mut connection) = self.connection.take() else {
+            return;
+        };
+        if self.has_changes {
+            connection.confirm_write();
+        }
+        if let Some(release) = self.release {
             let _released_by_closing = connection.end(release).await;
         }
     }
@@ -262,6 +284,8 @@ impl Drop for Tx {
         if self.is_begin_pending {
             return;
         }
+        // SQLite refuses the rollback if it has already done it, which must not replace the cause.
+        connection.write = None;
         // Closing the connection both rolls back and releases a session-level lock.
         if std::mem::take(&mut connection.is_reusable) {
             let rollback = match self.scripted_orders {

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::booking::{BookingBatch, in_insertion_order, keep_inserted};
+use super::booking::{in_insertion_order, keep_inserted};
 use super::order::{COLUMNS, ORDER};
 use super::tag::INSERT_ORDERS;
 use super::{
@@ -96,8 +96,7 @@ impl Tx {
         self.begun = self.begun.min(stock.asked_at);
         match change {
             Change::Book(purchases) => {
-                self.is_sale = true;
-                let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
+                let batch = self.allocate(activity, purchases, stock)?;
                 let orders = if self.dialect == Dialect::Postgres {
                     let rows = self.rows(batch.insert_statement()).await?;
                     batch.into_booked(&rows)?

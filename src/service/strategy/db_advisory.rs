@@ -8,6 +8,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
 use crate::store::{StockWrite, Store};
+use crate::tally::{time_lock_hold, time_lock_wait};
 
 /// Sells under an advisory lock.
 #[derive(Debug)]
@@ -17,11 +18,14 @@ pub(crate) struct Advisory;
 impl Strategy for Advisory {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let mut tx = store.begin().await?;
-        tx.advisory_lock(activity.id).await?;
-        // The stock must be read after locking, or it could already be stale.
-        let stock = tx.stock(activity.id).await?;
+        time_lock_wait(activity.strategy, tx.advisory_lock(activity.id)).await?;
 
-        tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute)
-            .await
+        let critical_section = async {
+            // The stock must be read after locking, or it could already be stale.
+            let stock = tx.stock(activity.id).await?;
+            tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute)
+                .await
+        };
+        time_lock_hold(activity.strategy, critical_section).await
     }
 }

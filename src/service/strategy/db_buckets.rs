@@ -12,6 +12,7 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::store::{Stock, StockWrite, Store};
+use crate::tally::count_conflict;
 
 /// Summing the buckets is costly, so attempts on one bucket reuse a sum for this long. Their write
 /// checks the count and the sale's state itself.
@@ -38,7 +39,7 @@ impl Strategy for Buckets {
                 .await
             {
                 // That bucket was too small, but all of them together may be enough.
-                Err(Refusal::Conflict) => {}
+                Err(Refusal::Conflict) => count_conflict(),
                 applied => return applied,
             }
         }

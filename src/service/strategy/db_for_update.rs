@@ -7,6 +7,7 @@ use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
 use crate::store::{StockWrite, Store};
+use crate::tally::{time_lock_hold, time_lock_wait};
 
 /// Sells under row locks (pessimistic locking).
 #[derive(Debug)]
@@ -16,9 +17,9 @@ pub struct ForUpdate;
 impl Strategy for ForUpdate {
     async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
         let mut tx = store.begin().await?;
-        let stock = tx.stock_for_update(activity.id).await?;
+        let stock = time_lock_wait(activity.strategy, tx.stock_for_update(activity.id)).await?;
 
-        tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute)
-            .await
+        let write = tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute);
+        time_lock_hold(activity.strategy, write).await
     }
 }

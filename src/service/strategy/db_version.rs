@@ -10,6 +10,7 @@ use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::store::Store;
+use crate::tally::count_conflict;
 
 /// With random backoff, this is enough for a few dozen concurrent transactions.
 const ATTEMPTS_MAX: u64 = 16;
@@ -39,6 +40,7 @@ impl Strategy for Version {
                 {
                     break;
                 }
+                count_conflict();
                 tokio::time::sleep(Duration::from_millis(rand::random_range(0..=attempt))).await;
             }
         }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use metrics::{counter, histogram};
+use metrics::counter;
 use tokio::time::{sleep, timeout_at};
 
 use super::{Applied, Strategy};
@@ -24,6 +24,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::metric;
 use crate::store::{FencedRows, StockRead, StockWrite, Store};
+use crate::tally::{count_rejected_write, time_lock_hold, time_lock_wait};
 
 /// The pause before the database is queried again about an unconfirmed commit.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -80,18 +81,12 @@ impl<L: Lock> Strategy for Locked<L> {
             return per_sku::apply(&self.0, store, activity, change).await;
         }
 
-        let labels = [("strategy", <&str>::from(activity.strategy))];
-        let requested_at = Instant::now();
-        let acquired = self.0.acquire(activity).await;
-        histogram!(metric::LOCK_WAIT_SECONDS, &labels).record(requested_at.elapsed());
-        let lock = acquired?;
-
-        let acquired_at = Instant::now();
-        let result = match read(store, activity, &*lock).await {
-            Ok(read) => write(store, activity, change, &read, &*lock).await,
-            Err(refusal) => Err(refusal),
+        let lock = time_lock_wait(activity.strategy, self.0.acquire(activity)).await?;
+        let critical_section = async {
+            let read = read(store, activity, &*lock).await?;
+            write(store, activity, change, &read, &*lock).await
         };
-        histogram!(metric::LOCK_HOLD_SECONDS, &labels).record(acquired_at.elapsed());
+        let result = time_lock_hold(activity.strategy, critical_section).await;
 
         // Releasing before the commit would let the next holder read the old stock.
         lock.release().await;
@@ -169,6 +164,7 @@ async fn outlast_commit(store: &Store, activity: &Activity, change: &Change<'_>,
 
 fn check_lease(lock: &dyn Held) -> Result<(), Refusal> {
     if !lock.is_held() {
+        count_rejected_write();
         return Err(Refusal::Conflict);
     }
     Ok(())
@@ -191,6 +187,10 @@ async fn fence_and_read(
             let activity = rows.activity;
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
             store.claim(rows, token).await
+        }
+        Err(Refusal::Conflict) => {
+            count_rejected_write();
+            Err(Refusal::Conflict)
         }
         result => result,
     }

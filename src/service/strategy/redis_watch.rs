@@ -14,6 +14,7 @@ use crate::domain::order::NewOrder;
 use crate::gate::{
     Admission, Admit, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
 };
+use crate::tally::count_conflict;
 
 /// After this many conflicts, the buyers are asked to retry. Contention is no reason to bypass Redis.
 const ATTEMPTS_MAX: u64 = 20;
@@ -105,6 +106,7 @@ async fn admit_with_retries(
             Attempt::Decided(admissions) => return Ok(Some(admissions)),
             Attempt::NeedsReconciliation => return Ok(None),
             Attempt::Conflict => {
+                count_conflict();
                 tokio::time::sleep(Duration::from_millis(rand::random_range(0..=conflicts))).await
             }
         }

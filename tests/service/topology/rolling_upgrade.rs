@@ -17,6 +17,7 @@ use sqlx::{AssertSqlSafe, Row};
 use tempfile::TempDir;
 
 use super::fixture::start_all;
+use crate::service::results::results;
 use crate::service::shop::{Answer, Shop, eventually, final_answer};
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_flashlock");
@@ -297,6 +298,11 @@ async fn upgrade_under_load(database: &str) {
         deployment
             .assert_exact_books(sale, AMPLE_STOCK, confirmed)
             .await;
+
+        // The release has recorded none of its purchases, but their orders count.
+        let results = results(&deployment.shop, APIS[0], sale).await;
+        assert_eq!(results["record"], "partial", "{results}");
+        assert_eq!(results["speed"]["orders"], confirmed.len(), "{results}");
     }
     // The stock audit would repair a lost update, and so hide it from the checks above.
     let corrections = "SELECT COUNT(*) FROM correction WHERE kind = 'stock'";

@@ -21,7 +21,7 @@ use crate::app::deduplicate::decide;
 use crate::app::reserve::backlog::Backlog;
 use crate::app::sale::OpenSale;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder, Order, OrderState};
+use crate::domain::order::{NewOrder, Order, OrderState};
 use crate::gate::{Delivery, Gate};
 use crate::metric;
 use crate::store::may_be_limit;
@@ -281,7 +281,7 @@ impl OpenSale {
             return Ok(());
         }
         for _ in 0..ATTEMPTS_MAX {
-            match self.apply_on(&store, &Change::Book(&undecided)).await {
+            match self.book_on(&store, &undecided).await {
                 Ok(booked) => {
                     let mut booked = booked.into_iter();
                     undecided.retain(|_| booked.next().flatten().is_none());

@@ -17,6 +17,7 @@ use crate::domain::order::NewOrder;
 use crate::gate::{self, Admission, Admit, Gate};
 use crate::redis_health::REDIS_TIMEOUT;
 use crate::store::Store;
+use crate::tally::Recorder;
 
 const BATCH_SIZE: usize = 512;
 const WORKERS: usize = 2;
@@ -61,6 +62,7 @@ impl GateClient {
         backlog: Option<Arc<Backlog>>,
         method: &'static dyn Admit,
         store: Store,
+        recorder: Recorder,
     ) -> Self {
         let breaker = Arc::new(Breaker {
             gate: gate.clone(),
@@ -76,7 +78,7 @@ impl GateClient {
             breaker: Arc::clone(&breaker),
         });
         let admissions = Batcher::new("admission", BATCH_SIZE, WORKERS, move |orders| {
-            Arc::clone(&admitter).admit(orders)
+            recorder.observe(Arc::clone(&admitter).admit(orders))
         });
         Self {
             gate,

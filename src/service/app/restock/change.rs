@@ -1,4 +1,4 @@
-//! Changes to an activity's stock and times.
+//! Changes to an activity's name, stock and times.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,8 @@ const OPENING_AGE_MAX: SignedDuration = SignedDuration::from_hours(24);
 
 #[derive(Debug)]
 pub(crate) struct ChangeRequest {
+    /// The new name. An empty one removes the name.
+    pub name: Option<String>,
     /// The units to add to each SKU. A negative number removes units.
     pub units: BTreeMap<Sku, i64>,
     pub times: NewTimes,
@@ -32,6 +34,7 @@ impl ChangeRequest {
         let closes_at = self.times.closes_at.map(Timestamp::as_millisecond);
         let mut parts = vec![json!(self.units), json!(closes_at)];
         parts.extend(self.times.opens_at.map(|at| json!(at.as_millisecond())));
+        parts.extend(self.name.as_ref().map(|name| json!({"name": name})));
         json!(parts).to_string()
     }
 }
@@ -56,11 +59,19 @@ impl App {
         // affected them.
         let stock = self.store.stock(id).await?;
         let added = self.added_with_key(id, &stock, key).await?;
+        let name = request.name.as_deref();
+        let times = moved_times(request.times, &stock);
         match self.store.change_progress(change).await? {
             ChangeProgress::Applied => return Ok(()),
             ChangeProgress::Started => {}
             ChangeProgress::New if added.is_empty() => {
-                check_request(request, &stock)?;
+                if !units.is_empty() {
+                    check_units(units, &stock)?;
+                }
+                check_times(times, &stock)?;
+                if let Some(name) = name {
+                    self.store.check_name_encoding(name).await?;
+                }
                 check_unpromised(&*self.sale(id).await?, units, &stock).await?;
                 self.store.start_change(change).await?;
             }
@@ -70,7 +81,7 @@ impl App {
 
         let steps = async {
             self.add_stock(id, units, key).await?;
-            self.finish_change(change, request.times).await
+            self.finish_change(change, name, times).await
         };
         match steps.await {
             Ok(()) => Ok(()),
@@ -83,10 +94,16 @@ impl App {
         }
     }
 
-    /// Moves the times, and marks the change as applied.
-    async fn finish_change(&self, change: ChangeKey, times: NewTimes) -> Result<(), Refusal> {
-        if !self.store.finish_change(change, times).await? {
-            check_times(times, &self.store.stock(change.activity).await?)?;
+    /// Sets the name, moves the times, and marks the change as applied.
+    async fn finish_change(
+        &self,
+        change: ChangeKey,
+        name: Option<&str>,
+        times: NewTimes,
+    ) -> Result<(), Refusal> {
+        if !self.store.finish_change(change, name, times).await? {
+            let stock = self.store.stock(change.activity).await?;
+            check_times(moved_times(times, &stock), &stock)?;
             return Err(Refusal::Conflict);
         }
         if !times.is_empty() {
@@ -184,17 +201,31 @@ fn addition_id(activity: Uuid, sku: &Sku, key: &str) -> Uuid {
     Uuid::new_v5(&activity, format!("{sku}\0{key}").as_bytes())
 }
 
-fn check_request(request: &ChangeRequest, stock: &Stock) -> Result<(), Refusal> {
-    if !request.units.is_empty() {
-        check_units(&request.units, stock)?;
+/// Leaves out the times that the activity already has, as a form resends them.
+///
+/// Times are compared in milliseconds, as they are stored. One that can no longer move also counts as
+/// unchanged without its fraction of a second, which many clients drop.
+fn moved_times(times: NewTimes, stock: &Stock) -> NewTimes {
+    let has_ended = check_not_ended(stock).is_err();
+    let moved = |requested: Option<Timestamp>, current: Timestamp| {
+        let can_move = !has_ended && current > stock.now;
+        let current_ms = current.as_millisecond();
+        let whole_second_ms = current_ms - current_ms.rem_euclid(1000);
+        requested.filter(|requested| {
+            let requested_ms = requested.as_millisecond();
+            requested_ms != current_ms && (can_move || requested_ms != whole_second_ms)
+        })
+    };
+    NewTimes {
+        opens_at: moved(times.opens_at, stock.opens_at),
+        closes_at: moved(times.closes_at, stock.closes_at),
     }
-    if !request.times.is_empty() {
-        check_times(request.times, stock)?;
-    }
-    Ok(())
 }
 
 fn check_times(times: NewTimes, stock: &Stock) -> Result<(), Refusal> {
+    if times.is_empty() {
+        return Ok(());
+    }
     check_not_ended(stock)?;
     if times.opens_at.is_some() && stock.opens_at <= stock.now {
         return Err(Refusal::invalid_field(
@@ -210,7 +241,7 @@ fn check_times(times: NewTimes, stock: &Stock) -> Result<(), Refusal> {
         return Err(Refusal::invalid_field(
             "/opens_at",
             format!(
-                "opens_at is more than a day in the past ({opens_at}); leave it out to keep the \
+                "opens_at is more than a day in the past ({opens_at:.3}); leave it out to keep the \
                  opening, or send the current time to open the sale now"
             ),
         ));
@@ -289,5 +320,29 @@ fn check_not_ended(stock: &Stock) -> Result<(), Refusal> {
     match stock.check_open() {
         Err(ended @ Refusal::ActivityEnded { .. }) => Err(ended),
         Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_without_a_name_keeps_its_released_canonical_form() {
+        let mut request = ChangeRequest {
+            name: None,
+            units: BTreeMap::from([(Sku::try_from("tea".to_string()).unwrap(), 5)]),
+            times: NewTimes {
+                opens_at: Timestamp::from_millisecond(1).ok(),
+                closes_at: None,
+            },
+        };
+        assert_eq!(request.canonical_form(), r#"[{"tea":5},null,1]"#);
+
+        request.name = Some("Tea".to_string());
+        assert_eq!(
+            request.canonical_form(),
+            r#"[{"tea":5},null,1,{"name":"Tea"}]"#
+        );
     }
 }

@@ -42,7 +42,14 @@ impl App {
             return Ok(sale);
         }
         let activity = Arc::unwrap_or_clone(activity);
-        let sale = OpenSale::new(activity, &self.store, &self.servers, self.queue_options)?;
+        let recorder = self.recorders.of(id);
+        let sale = OpenSale::new(
+            activity,
+            &self.store,
+            &self.servers,
+            self.queue_options,
+            recorder,
+        )?;
         if sale.backlog().is_some() {
             self.store.require_queue_readers(id).await?;
         }
@@ -97,8 +104,9 @@ impl App {
     }
 }
 
-/// The closing time can move during a sale, and is never taken from the cache.
+/// The name and the closing time can change during a sale, and are never taken from the cache.
 fn is_same_sale(cached: &Activity, mut stored: Activity) -> bool {
+    stored.name.clone_from(&cached.name);
     stored.closes_at = cached.closes_at;
     stored.key_suffix == cached.key_suffix && json!(stored) == json!(cached)
 }

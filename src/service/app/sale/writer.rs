@@ -14,6 +14,7 @@ use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON};
 use crate::metric;
 use crate::store::{Store, Tickets};
 use crate::strategy::{Applied, Family, Strategy};
+use crate::tally::{Recorder, count_conflict};
 
 pub(crate) type BookingLine = Line<Arc<NewOrder>, Order>;
 
@@ -26,6 +27,7 @@ pub(super) struct StockWriter {
     pub last_read: Arc<LastRead>,
     pub queue_wait: Duration,
     pub gate_client: Option<Arc<GateClient>>,
+    pub recorder: Recorder,
 }
 
 impl StockWriter {
@@ -33,6 +35,20 @@ impl StockWriter {
         self.strategy
             .apply(&self.store, &self.activity, change)
             .await
+    }
+
+    /// Runs the critical section for `orders` on `store`, and records it in the sale's results.
+    pub(crate) async fn book(&self, store: &Store, orders: &[Arc<NewOrder>]) -> Applied {
+        self.recorder.count_batch(orders.len());
+        let change = Change::Book(orders);
+        let critical_section = async {
+            let booked = self.strategy.apply(store, &self.activity, &change).await;
+            if matches!(booked, Err(Refusal::Conflict)) {
+                count_conflict();
+            }
+            booked
+        };
+        self.recorder.observe(critical_section).await
     }
 
     pub(crate) fn start_booking(self: Arc<Self>) -> BookingLine {
@@ -92,8 +108,7 @@ impl StockWriter {
         }
 
         let store = store.with_tickets(tickets);
-        let change = Change::Book(&orders);
-        let booked = match self.strategy.apply(&store, &self.activity, &change).await {
+        let booked = match self.book(&store, &orders).await {
             // These refusals do not apply to replays in the batch, so each purchase is checked on
             // its own.
             Err(Refusal::Conflict | Refusal::ActivityPaused) => vec![None; orders.len()],

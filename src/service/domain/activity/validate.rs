@@ -10,6 +10,7 @@ use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, Feature, StrategyKind};
 
 const BUCKETS_DEFAULT: i64 = 16;
+const NAME_CHARS_MAX: usize = 100;
 
 impl Activity {
     /// Validates a new activity's settings, and fills in the defaults of its strategy.
@@ -34,6 +35,7 @@ impl Activity {
         // There is no `..`, so that a new setting has to be considered here.
         let Self {
             id: _,
+            name,
             strategy: _,
             guard,
             lock,
@@ -51,6 +53,7 @@ impl Activity {
             deduct,
             key_suffix: _,
         } = self;
+        name.as_deref().map_or(Ok(()), check_name)?;
         check_stock(skus)?;
 
         if self.lock_scope() == LockScope::Sku {
@@ -120,6 +123,21 @@ impl Activity {
             ),
         ))
     }
+}
+
+/// Validates an activity's name. Its length is counted in Unicode code points.
+pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
+    require(
+        (1..=NAME_CHARS_MAX).contains(&name.chars().count()),
+        "/name",
+        "must have 1 to 100 characters",
+    )?;
+    require(
+        !name.chars().any(char::is_control),
+        "/name",
+        "must not have control characters, such as line breaks",
+    )?;
+    require(!name.trim().is_empty(), "/name", "must not be blank")
 }
 
 fn check_stock(skus: &[SkuStock]) -> Result<(), Refusal> {

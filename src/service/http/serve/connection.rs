@@ -7,8 +7,9 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use tokio::io::{self, AsyncReadExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::limit::ConnectionLimit;
@@ -24,6 +25,9 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection that neither reads its request nor writes its response is closed after this time. It
 /// exceeds the read timeouts of a request's headers and body combined.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The most time and bytes that are spent on discarding a refused body.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
+const LINGER_BYTES_MAX: u64 = 16 << 20;
 
 /// Serves requests until the connection closes or stalls. An idle connection is closed early during
 /// shutdown or when `limit` is nearly reached.
@@ -54,7 +58,7 @@ pub(super) async fn serve(
     let mut is_stopping = false;
     loop {
         tokio::select! {
-            _closed = peer.clone().scope(connection.as_mut()) => return,
+            _closed = peer.clone().scope(connection.as_mut()) => break,
             () = stop.cancelled(), if !is_stopping => {
                 is_stopping = true;
                 connection.as_mut().graceful_shutdown();
@@ -70,15 +74,27 @@ pub(super) async fn serve(
                     idle = Duration::ZERO;
                 }
                 idle += IDLE_CHECK_INTERVAL;
-                let timeout = match current {
+                let idle_max = match current {
                     Phase::Headers => READ_TIMEOUT,
                     Phase::Body | Phase::Blocked => STALL_TIMEOUT,
                     Phase::Waiting => keep_alive,
                 };
-                if is_stopping || limit.is_nearly_reached() || idle >= timeout {
+                if is_stopping || limit.is_nearly_reached() || idle >= idle_max {
                     return;
                 }
             }
         }
     }
+
+    if progress.has_abandoned_body() && !limit.is_nearly_reached() {
+        let socket = Socket::new(peer, progress.clone());
+        stop.run_until_cancelled(linger(socket)).await;
+    }
+}
+
+/// Discards what the client still sends. Closing a socket with unread data resets the connection, and
+/// a client that sends its whole body before it reads would then lose the response.
+async fn linger(socket: Socket) {
+    let mut rest = socket.take(LINGER_BYTES_MAX);
+    let _best_effort = timeout(LINGER_TIMEOUT, io::copy(&mut rest, &mut io::sink())).await;
 }

@@ -27,6 +27,7 @@ struct Flags {
     phase: AtomicU8,
     is_handling: AtomicBool,
     has_advanced: AtomicBool,
+    has_abandoned_body: AtomicBool,
 }
 
 impl Progress {
@@ -51,6 +52,15 @@ impl Progress {
     pub(super) fn handler_finished(&self) {
         self.0.is_handling.store(false, Ordering::Relaxed);
         self.0.has_advanced.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn body_abandoned(&self) {
+        self.0.has_abandoned_body.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a request was refused while its client may still be sending the body.
+    pub(super) fn has_abandoned_body(&self) -> bool {
+        self.0.has_abandoned_body.load(Ordering::Relaxed)
     }
 
     pub(super) fn bytes_written(&self) {

@@ -33,9 +33,6 @@ const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const URI_BYTES_MAX: usize = 8 << 10;
 const HEADERS_BYTES_MAX: usize = 16 << 10;
 const BODY_BYTES_MAX: usize = 16 << 10;
-/// How much of an oversized body is read and discarded. A client that is still sending when the
-/// connection closes would not receive the error response.
-const DRAIN_BYTES_MAX: usize = 1 << 20;
 
 /// What responds to the requests of a server.
 pub struct Handlers {
@@ -101,6 +98,11 @@ async fn dispatch(
 ) -> Response {
     let request = match buffer_request(request).await {
         Ok(request) => request,
+        Err(refusal @ Refusal::ContentTooLarge) => {
+            // The rest of the body stands between this request and the next one.
+            progress.body_abandoned();
+            return ([(header::CONNECTION, "close")], refusal).into_response();
+        }
         Err(refusal) => return refusal.into_response(),
     };
 
@@ -177,6 +179,11 @@ async fn buffer_request(request: Request<Incoming>) -> Result<Request<Bytes>, Re
         return Err(Refusal::HeaderFieldsTooLarge);
     }
 
+    // hyper sends `100 Continue` when the body is first read, so this check must precede that.
+    if request.body().size_hint().lower() > BODY_BYTES_MAX as u64 {
+        return Err(Refusal::ContentTooLarge);
+    }
+
     let (head, body) = request.into_parts();
     let mut read = pin!(read_body(body));
     if let Poll::Ready(body) = futures::poll!(&mut read) {
@@ -195,24 +202,16 @@ async fn buffer_request(request: Request<Incoming>) -> Result<Request<Bytes>, Re
 
 async fn read_body(mut body: Incoming) -> Result<Bytes, Refusal> {
     let mut buffer = Vec::new();
-    let mut bytes = 0;
     while !body.is_end_stream()
         && let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
     {
         let frame =
             frame.map_err(|error| Refusal::invalid(format!("cannot read the body: {error}")))?;
         let chunk = frame.into_data().unwrap_or_default();
-        bytes += chunk.len();
-        if bytes <= BODY_BYTES_MAX {
-            buffer.extend_from_slice(&chunk);
-        } else if bytes > DRAIN_BYTES_MAX {
-            break;
+        if buffer.len() + chunk.len() > BODY_BYTES_MAX {
+            return Err(Refusal::ContentTooLarge);
         }
+        buffer.extend_from_slice(&chunk);
     }
-
-    if bytes > BODY_BYTES_MAX {
-        Err(Refusal::ContentTooLarge)
-    } else {
-        Ok(buffer.into())
-    }
+    Ok(buffer.into())
 }

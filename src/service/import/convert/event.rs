@@ -9,6 +9,7 @@ use super::batch::Batch;
 use super::order;
 use super::source::{RowResult, Source, timestamp};
 use crate::domain::order::{Order, OrderState};
+use crate::domain::time::JsonTime;
 use crate::import::error::ImportError;
 use crate::store::text;
 
@@ -61,7 +62,8 @@ fn event(row: &AnyRow, order: Option<&Order>) -> RowResult<Value> {
         }
     };
 
-    let payload = json!({"type": kind, "timestamp": timestamp(row, "created_at")?, "data": order});
+    let occurred_at = JsonTime(timestamp(row, "created_at")?);
+    let payload = json!({"type": kind, "timestamp": occurred_at, "data": order});
     let is_dead_letter = row.try_get::<Option<i64>, _>("dead_at")?.is_some();
     let now_ms: i64 = row.try_get("now_ms")?;
     let last_error = text(row, "last_error")?;

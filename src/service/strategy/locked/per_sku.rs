@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use futures::future::join_all;
-use metrics::histogram;
 
 use super::{Held, Lock, fence_and_read};
 use crate::domain::activity::{Activity, Guard, LockTerms, Sku, sku_lock_id};
 use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::metric;
 use crate::store::{FencedRows, Store};
 use crate::strategy::Applied;
+use crate::tally::{time_lock_hold, time_lock_wait};
 
 /// The locks that one critical section holds.
 #[derive(Default)]
@@ -24,22 +23,20 @@ pub(super) async fn apply(
     activity: &Activity,
     change: &Change<'_>,
 ) -> Applied {
-    let labels = [("strategy", <&str>::from(activity.strategy))];
     let mut locks = Locks::default();
-    let requested_at = Instant::now();
-    let acquired = locks.acquire(source, activity, change).await;
-    histogram!(metric::LOCK_WAIT_SECONDS, &labels).record(requested_at.elapsed());
+    let acquired = time_lock_wait(activity.strategy, locks.acquire(source, activity, change)).await;
     if let Err(refusal) = acquired.and_then(|()| store.claim_tickets()) {
         locks.release_all().await;
         return Err(refusal);
     }
 
-    let acquired_at = Instant::now();
-    let result = match activity.guard.unwrap_or_default() {
-        Guard::Fence => locks.write_fenced(store, activity, change).await,
-        Guard::None | Guard::Lease => locks.write_unfenced(store, activity, change).await,
+    let critical_section = async {
+        match activity.guard.unwrap_or_default() {
+            Guard::Fence => locks.write_fenced(store, activity, change).await,
+            Guard::None | Guard::Lease => locks.write_unfenced(store, activity, change).await,
+        }
     };
-    histogram!(metric::LOCK_HOLD_SECONDS, &labels).record(acquired_at.elapsed());
+    let result = time_lock_hold(activity.strategy, critical_section).await;
     locks.release_all().await;
     result
 }

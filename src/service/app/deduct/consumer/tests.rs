@@ -121,7 +121,14 @@ impl Simulation {
         }))
         .unwrap();
         store.create_activity(&activity).await.unwrap();
-        let sale = OpenSale::new(activity, store, servers, Default::default()).unwrap();
+        let sale = OpenSale::new(
+            activity,
+            store,
+            servers,
+            Default::default(),
+            Default::default(),
+        )
+        .unwrap();
         let queue = sale.backlog().unwrap().queue.clone();
         gate::reconcile_shard(store, std::slice::from_ref(&queue.gate))
             .await

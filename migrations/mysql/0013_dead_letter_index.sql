@@ -1,0 +1,1 @@
+-- This migration changes only PostgreSQL and SQLite. InnoDB appends the id to `outbox_next`.

@@ -1,0 +1,3 @@
+-- The operator's name for the activity, or empty. It is not in `terms`, where an older process would refuse it.
+-- The type is TEXT because VARCHAR counts bytes in a SQL_ASCII database.
+ALTER TABLE activity ADD COLUMN name TEXT NOT NULL DEFAULT '';

@@ -1,0 +1,240 @@
+//! Stores the record of each sale's purchases, in one row that all processes merge their shares into.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize};
+use sqlx::Row;
+use sqlx::any::AnyRow;
+use uuid::Uuid;
+
+use super::{Decoder, Dialect, Store, Tx, json, parse, to_json};
+use crate::domain::error::Refusal;
+use crate::tally::Tally;
+
+/// A record remembers this many of the processes that wrote last.
+const WRITERS_MAX: usize = 256;
+const INSERT: &str = "INSERT INTO activity_result (activity_id, version, record) VALUES (?, 0, ?)";
+
+const RECORD: Decoder<(Uuid, Option<StoredRecord>)> = Decoder {
+    table: "activity_result",
+    decode: decode_record,
+};
+
+/// The JSON in `activity_result.record`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Record {
+    /// Whether a release that keeps no records has created the activity.
+    pub began_late: bool,
+    pub processes: u64,
+    /// The last share of each process that wrote recently, oldest first.
+    writers: Vec<ShareId>,
+    pub tally: Tally,
+}
+
+/// Identifies one write of one process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ShareId {
+    pub process: u64,
+    pub sequence: u64,
+}
+
+pub(crate) struct StoredRecord {
+    pub version: i64,
+    pub record: Record,
+    /// The database's time at the read, in Unix milliseconds.
+    pub read_at_ms: i64,
+}
+
+/// A new record for the row that has `version`.
+#[derive(Serialize)]
+pub(crate) struct RecordUpdate {
+    id: Uuid,
+    version: i64,
+    record: String,
+}
+
+impl Record {
+    pub(crate) fn includes(&self, share: ShareId) -> bool {
+        self.writers.contains(&share)
+    }
+
+    /// Merges a share whose clock is `offset_ms` behind the database's.
+    pub(crate) fn add(&mut self, share: ShareId, tally: &Tally, offset_ms: i64) {
+        let is_same_process = |writer: &ShareId| writer.process == share.process;
+        match self.writers.iter().position(is_same_process) {
+            Some(index) => _ = self.writers.remove(index),
+            None => self.processes += 1,
+        }
+        self.writers.push(share);
+        if self.writers.len() > WRITERS_MAX {
+            self.writers.remove(0);
+        }
+        self.tally.merge(tally, offset_ms);
+    }
+}
+
+impl RecordUpdate {
+    pub(crate) fn new(activity: Uuid, version: i64, record: &Record) -> Self {
+        Self {
+            id: activity,
+            version,
+            record: to_json(record),
+        }
+    }
+}
+
+impl Store {
+    /// Returns the activity's record, or `None` if only earlier releases have served it.
+    pub(crate) async fn record(&self, activity: Uuid) -> Result<Option<Record>, Refusal> {
+        let rows = self.select_records(&[activity]).await?;
+        let row = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
+        let (_, stored) = self.decode(&RECORD, row)?;
+        Ok(stored.map(|stored| stored.record))
+    }
+
+    /// Returns the readable records of those `activities` that exist, and begins any that are missing.
+    pub(crate) async fn records_to_update(
+        &self,
+        activities: &[Uuid],
+    ) -> Result<HashMap<Uuid, StoredRecord>, Refusal> {
+        let rows = self.select_records(activities).await?;
+        let mut records = HashMap::new();
+        for (activity, stored) in self.decode_readable(&RECORD, &rows) {
+            let stored = match stored {
+                Some(stored) => stored,
+                None => self.begin_late_record(activity).await?,
+            };
+            records.insert(activity, stored);
+        }
+        Ok(records)
+    }
+
+    /// Returns `Conflict` if any row has changed since it was read. The others may be written.
+    pub(crate) async fn update_records(&self, updates: &[RecordUpdate]) -> Result<(), Refusal> {
+        if updates.is_empty() {
+            return Ok(());
+        }
+        let new = self
+            .dialect
+            .json_table("id text, version bigint, record text");
+        let is_unchanged = "a.activity_id = r.id AND a.version = r.version";
+        let update = match self.dialect {
+            Dialect::Sqlite | Dialect::Postgres => format!(
+                "UPDATE activity_result AS a SET version = r.version + 1, record = r.record \
+                 FROM {new} WHERE {is_unchanged}"
+            ),
+            Dialect::Mariadb | Dialect::Mysql => format!(
+                "UPDATE {new} STRAIGHT_JOIN activity_result a FORCE INDEX (PRIMARY) \
+                 ON {is_unchanged} SET a.version = r.version + 1, a.record = r.record"
+            ),
+        };
+        let update = self.dialect.sql(&update).bind(to_json(&updates));
+        if self.execute(update).await? < updates.len() as u64 {
+            return Err(Refusal::Conflict);
+        }
+        Ok(())
+    }
+
+    async fn select_records(&self, activities: &[Uuid]) -> Result<Vec<AnyRow>, Refusal> {
+        let select = "SELECT id, id AS activity_id, version, record, {now} AS now_ms FROM activity \
+            LEFT JOIN activity_result ON activity_id = id WHERE id {in_ids}";
+        self.rows(self.dialect.sql_with_ids(select, activities))
+            .await
+    }
+
+    async fn begin_late_record(&self, activity: Uuid) -> Result<StoredRecord, Refusal> {
+        let record = Record {
+            began_late: true,
+            ..Record::default()
+        };
+        let insert = self.dialect.sql(INSERT).bind(activity.to_string());
+        self.execute(insert.bind(to_json(&record))).await?;
+        Ok(StoredRecord {
+            version: 0,
+            record,
+            read_at_ms: self.now().await?.as_millisecond(),
+        })
+    }
+}
+
+impl Tx {
+    /// Gives a new activity its empty record.
+    pub(super) async fn begin_record(&mut self, activity: Uuid) -> Result<(), Refusal> {
+        // The retention of an earlier release leaves this row behind, and the id may be used again.
+        let delete = "DELETE FROM activity_result WHERE activity_id = ?";
+        self.execute(self.dialect.sql(delete).bind(activity.to_string()))
+            .await?;
+
+        let insert = self.dialect.sql(INSERT).bind(activity.to_string());
+        self.execute(insert.bind("{}")).await.map(drop)
+    }
+}
+
+fn decode_record(row: &AnyRow) -> Result<(Uuid, Option<StoredRecord>), sqlx::Error> {
+    let activity = parse(row, "id")?;
+    let Some(version) = row.try_get("version")? else {
+        return Ok((activity, None));
+    };
+    let stored = StoredRecord {
+        version,
+        record: json(row, "record")?,
+        read_at_ms: row.try_get("now_ms")?,
+    };
+    Ok((activity, Some(stored)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every field has a default, so a renamed one would be lost without an error.
+    const RECORD_OF_0_5: &str = r#"{
+        "began_late": true,
+        "processes": 2,
+        "writers": [{"process": 18446744073709551615, "sequence": 4}],
+        "tally": {
+            "responses": {"booked": {"status": 201, "count": 6}, "sold-out": {"status": 409, "count": 9}},
+            "winner_latency_us": {"histogram": "HISTEwAAAAIAAAAAAAAAAgAAAAAAAAABAAAAAAAAAAI/8AAAAAAAAHcM", "max": 60},
+            "loser_latency_us": {"histogram": "HISTEwAAAAIAAAAAAAAAAgAAAAAAAAABAAAAAAAAAAI/8AAAAAAAABMS", "max": 10},
+            "refusals": {"step_ms": 1000, "counts": {"1800000000000": 9}},
+            "lock_wait_us": {"histogram": "HISTEwAAAAIAAAAAAAAAAgAAAAAAAAABAAAAAAAAAAI/8AAAAAAAACcG", "max": 20},
+            "lock_hold_us": {"histogram": "HISTEwAAAAIAAAAAAAAAAgAAAAAAAAABAAAAAAAAAAI/8AAAAAAAADsG", "max": 30},
+            "batch_size": {"histogram": "HISTEwAAAAIAAAAAAAAAAgAAAAAAAAABAAAAAAAAAAI/8AAAAAAAAAMG", "max": 2},
+            "conflicts": 5,
+            "rejected_writes": 1
+        }
+    }"#;
+
+    #[test]
+    fn a_stored_record_opens_whole() {
+        let record: Record = serde_json::from_str(RECORD_OF_0_5).unwrap();
+        let winners = &record.tally.winner_latency_us;
+        assert_eq!([winners.count(), winners.percentile(50.0)], [6, 60]);
+
+        let stored: serde_json::Value = serde_json::from_str(RECORD_OF_0_5).unwrap();
+        assert_eq!(serde_json::to_value(&record).unwrap(), stored);
+    }
+
+    #[test]
+    fn restarts_are_counted_without_growing_the_record() {
+        let mut record = Record::default();
+        let survivor = |sequence| ShareId {
+            process: u64::MAX,
+            sequence,
+        };
+        let mut sizes = Vec::new();
+        for process in 1_000..3_000 {
+            let share = ShareId {
+                process,
+                sequence: 1,
+            };
+            record.add(share, &Tally::default(), 0);
+            record.add(survivor(process), &Tally::default(), 0);
+            sizes.push(to_json(&record).len());
+        }
+        assert_eq!(record.processes, 2_001);
+        assert_eq!(sizes[1_000], sizes[1_999]);
+        assert!(record.includes(survivor(2_999)) && !record.includes(survivor(3_000)));
+    }
+}
