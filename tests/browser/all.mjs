@@ -9,7 +9,9 @@ import { browser } from "./browser.mjs";
 import "./console.mjs";
 import "./demo.mjs";
 import "./messages.mjs";
+import "./mistakes.mjs";
 import "./report.mjs";
+import "./results.mjs";
 import "./session.mjs";
 
 after(() => browser.close());

@@ -100,12 +100,23 @@ export function see(scope, text) {
   return scope.getByText(text).filter({ visible: true }).first().waitFor();
 }
 
+/** Tests click faster than people do. A click on the margin keeps two presses from being a double click. */
+export function endClickSeries(page) {
+  return page.mouse.click(1, 1);
+}
+
+async function click(scope, role, name) {
+  const control = scope.getByRole(role, { name, exact: true }).first();
+  await endClickSeries(control.page());
+  await control.click();
+}
+
 export function press(scope, name) {
-  return scope.getByRole("button", { name, exact: true }).first().click();
+  return click(scope, "button", name);
 }
 
 export function follow(scope, name) {
-  return scope.getByRole("link", { name, exact: true }).first().click();
+  return click(scope, "link", name);
 }
 
 /** Fills in the controls with these labels. */

@@ -1,19 +1,10 @@
 // Uses the console and the API documentation of `flashlock serve` as an operator would.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
 import { audit, confirm, enter, follow, press, see, visit } from "./browser.mjs";
-import { Flashlock } from "./process.mjs";
-
-function serve(t, options = ["--without-tokens"]) {
-  return Flashlock.start(t, "serve", "--database-url", "sqlite:sale.db", ...options);
-}
-
-function executeSql(service, sql) {
-  execFileSync("sqlite3", ["-cmd", ".timeout 30000", "sale.db", sql], { cwd: service.directory });
-}
+import { serve } from "./process.mjs";
 
 test("an operator creates a sale, buys and refunds", async (t) => {
   const service = await serve(t);
@@ -82,7 +73,7 @@ test("an operator pauses, restocks, reconciles and closes a sale", async (t) => 
       await page.keyboard.press("Enter");
       await see(page, "12 of 12");
 
-      executeSql(service, "UPDATE activity_sku SET available = 8");
+      service.executeSql("UPDATE activity_sku SET available = 8");
       await press(page, "Reconciliation");
       await see(page, "Off by 4");
       await confirm(page, "Reconcile now");
@@ -154,7 +145,7 @@ test("markup in a SKU and a user id stays text", async (t) => {
   const user = '"><b class="markup">ann</b>?a=1&b#{$user}';
   const service = await serve(t);
   await service.buy(await service.createSale(sku), user, sku);
-  executeSql(service, "UPDATE outbox SET next_at = NULL, last_error = 'HTTP 400'");
+  service.executeSql("UPDATE outbox SET next_at = NULL, last_error = 'HTTP 400'");
 
   await visit(service.url, {}, async (page) => {
     async function seeAsText(scope, text) {
@@ -164,6 +155,7 @@ test("markup in a SKU and a user id stays text", async (t) => {
 
     await seeAsText(page, sku);
     await follow(page, sku);
+    await press(page, "Orders");
     await seeAsText(page, user);
     await press(page, "Ledger");
     await seeAsText(page.getByRole("row", { name: "Deduction" }), sku);
@@ -209,7 +201,7 @@ test("an operator discards one dead letter and replays the others together", asy
     ["zh", 28, ["死信", "丢弃", "全部重新投递", "已将 28 个事件加入队列", "没有死信"]],
   ]) {
     const [title, discard, replayAll, replayed, empty] = words;
-    executeSql(service, "UPDATE outbox SET next_at = NULL, last_error = 'HTTP 400'");
+    service.executeSql("UPDATE outbox SET next_at = NULL, last_error = 'HTTP 400'");
     await visit(service.url, { locale }, async (page) => {
       await follow(page, title);
       await see(page, "HTTP 400");
@@ -233,7 +225,7 @@ test("long lists have pages, and an unreadable activity raises an alarm", async 
     await service.createSale(`sku-${n}`);
     await service.buy(oldest, `user-${n}`, "oldest");
   }
-  executeSql(service, `UPDATE activity SET terms = '' WHERE id = '${broken}'`);
+  service.executeSql(`UPDATE activity SET terms = '' WHERE id = '${broken}'`);
 
   await visit(service.url, {}, async (page) => {
     await follow(page, "Next page");
@@ -262,7 +254,7 @@ test("the list filters by phase, and marks the activities of a comparison", asyn
     await see(page, "later");
     await audit(page, "phase");
     await follow(page, "Paused");
-    await see(page, "No activity is in this phase");
+    await see(page, "No activity matches");
   });
 });
 
@@ -272,6 +264,7 @@ test("a page polls only the shared overview, and a hidden tab polls nothing", as
     await page.clock.install();
     await page.reload();
     await see(page, "No activities yet");
+    await page.getByRole("option", { name: "redis-lua" }).waitFor({ state: "attached" });
     const poll = await page.waitForRequest("**/v1/**");
     assert.equal(poll.url(), `${service.url}v1/overview`);
     assert.equal(await poll.headerValue("Cache-Control"), null);

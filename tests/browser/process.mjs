@@ -1,7 +1,7 @@
 // Runs the flashlock binary for the duration of a test.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { randomInt, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import fs from "node:fs";
@@ -46,6 +46,11 @@ export function temporaryDirectory() {
   fs.chmodSync(directory, 0o755);
   directories.push(directory);
   return directory;
+}
+
+/** Starts `flashlock serve` on the SQLite file that `executeSql` changes. */
+export function serve(test, options = ["--without-tokens"]) {
+  return Flashlock.start(test, "serve", "--database-url", "sqlite:sale.db", ...options);
 }
 
 /** `flashlock serve` or `flashlock demo`, with all its files in a directory of its own. */
@@ -107,6 +112,10 @@ export class Flashlock {
     const text = await response.text();
     assert(response.ok, text);
     return JSON.parse(text || "null");
+  }
+
+  executeSql(sql) {
+    execFileSync("sqlite3", ["-cmd", ".timeout 30000", "sale.db", sql], { cwd: this.directory });
   }
 
   async createSale(sku, settings = {}) {

@@ -1,47 +1,76 @@
-// The live list of activities.
+// The live list of activities, in the overview's order: running sales come first.
 
-import { withQuery } from "./api.js";
-import { h, patch } from "./dom.js";
+import {
+  activityLink,
+  backlog,
+  oversoldUnits,
+  PHASE_TONES,
+  phaseBadges,
+  stockMeter,
+  totalStock,
+} from "./activity-labels.js";
+import { request, withQuery } from "./api.js";
+import { comparisonCheckbox, comparisonControls } from "./comparison-picker.js";
+import { fill, h, patch } from "./dom.js";
+import { field, options } from "./form.js";
 import { formatNumber, formatTime, t } from "./text.js";
 import { badge, card, emptyState, pageHeader, table } from "./widgets.js";
 
-/** @type {Record<Activity["phase"], Tone>} */
-const PHASE_TONES = {
-  SCHEDULED: "accent",
-  OPEN: "good",
-  PAUSED: "warning",
-  ENDED: "neutral",
-  CLOSED: "neutral",
-};
-const NAMED_SKUS_MAX = 2;
 /** `flashlock compare` starts the last group of its activities' ids with these digits. */
 const COMPARISON_ID = /-f1a5410c[0-9a-f]{4}$/;
+
+/** @typedef {{ phase: string | null, strategy: string | null }} Filters */
+
+/** Choosing a strategy renders the page again, which must not cost the list its keyboard focus. */
+let isChoosingStrategy = false;
 
 /** @type {Page} */
 export const activitiesPage = {
   name: "activities",
-  selection: ({ query }) => ({ phase: query.get("phase"), cursor: query.get("cursor") }),
-  render({ query }) {
-    const phase = query.get("phase");
-    const list = card("");
+  selection: ({ query }) => ({ ...filtersOf(query), cursor: query.get("cursor") }),
+  render({ query, overview }) {
+    const filters = filtersOf(query);
+    const list = h("div");
+    const picker = h("div", { class: "buttons" });
     const create = h("a", { class: "button primary", href: "#/create" }, t("create-title"));
+    let latest = overview;
+
+    function draw() {
+      patch(picker, comparisonControls(draw));
+      patch(list, activityTable(latest, filters, draw), pageLinks(query, latest));
+    }
+
     return {
       content: [
         pageHeader(t("page-activities"), t("activities-hint"), create),
-        phaseFilter(phase),
-        list,
+        phaseFilter(filters),
+        card("", h("div", { class: "list-controls" }, strategyFilter(filters), picker), list),
       ],
-      update: (overview) => patch(list, activityTable(overview, phase), pageLinks(query, overview)),
+      update(next) {
+        latest = next;
+        draw();
+      },
     };
   },
 };
 
-/** @param {string | null} current */
-function phaseFilter(current) {
+/**
+ * @param {URLSearchParams} query
+ * @returns {Filters}
+ */
+function filtersOf(query) {
+  return { phase: query.get("phase"), strategy: query.get("strategy") };
+}
+
+/** @param {Filters} filters */
+function phaseFilter(filters) {
   const links = [null, ...Object.keys(PHASE_TONES)].map((phase) =>
     h(
       "a",
-      { href: withQuery("#/activities", { phase }), "aria-current": phase === current && "true" },
+      {
+        href: withQuery("#/activities", { ...filters, phase }),
+        "aria-current": phase === filters.phase && "true",
+      },
       phase ? t(`phase-${phase}`) : t("all-phases"),
     ),
   );
@@ -49,21 +78,64 @@ function phaseFilter(current) {
 }
 
 /**
- * @param {Overview} overview
- * @param {string | null} phase
+ * Offers every strategy, because a sale may use one that this process cannot serve.
+ *
+ * @param {Filters} filters
  */
-function activityTable({ items, alarms }, phase) {
+function strategyFilter(filters) {
+  const select = h("select", { onchange });
+
+  function onchange() {
+    isChoosingStrategy = true;
+    location.hash = withQuery("#/activities", { ...filters, strategy: select.value });
+  }
+
+  /** @param {string[]} names */
+  function offer(names) {
+    fill(select, h("option", { value: "" }, t("all-strategies")), options(names));
+    select.value = filters.strategy ?? "";
+  }
+
+  offer(filters.strategy ? [filters.strategy] : []);
+  if (isChoosingStrategy) {
+    isChoosingStrategy = false;
+    queueMicrotask(() => select.focus());
+  }
+  // If this fails, the frame reports the outage, and the filter can still be removed.
+  request("GET", "v1/strategies").then(
+    (/** @type {Strategy[]} */ strategies) => offer(strategies.map(({ name }) => name)),
+    () => {},
+  );
+  return field(t("strategy"), select);
+}
+
+/**
+ * @param {Overview} overview
+ * @param {Filters} filters
+ * @param {() => void} onSelect
+ */
+function activityTable({ items, alarms }, { phase, strategy }, onSelect) {
   if (items.length === 0) {
-    return phase
-      ? emptyState(t("phase-empty"), t("phase-empty-hint"))
+    return phase || strategy
+      ? emptyState(t("filter-empty"), t("filter-empty-hint"))
       : emptyState(t("activities-empty"), t("activities-empty-hint"));
   }
-  return table([...items].sort(byRelevance), [
-    { heading: t("activity"), class: "wide", cell: ({ activity }) => activityLink(activity) },
+  return table(items, [
+    {
+      heading: t("activity"),
+      class: "wide",
+      cell: ({ activity }) =>
+        h(
+          "div",
+          { class: "selectable" },
+          comparisonCheckbox(activity, onSelect),
+          h("div", {}, activityLink(activity)),
+        ),
+    },
     {
       heading: t("phase"),
       cell: ({ activity }) => [
-        phaseBadge(activity),
+        phaseBadges(activity),
         COMPARISON_ID.test(activity.id) && badge("neutral", t("comparison")),
         activity.id in alarms && badge("bad", t("alarm")),
       ],
@@ -87,99 +159,16 @@ function activityTable({ items, alarms }, phase) {
 }
 
 /**
- * Puts running and upcoming sales first. The API sorts by id, which clients may choose at random.
- *
- * @param {ActivityOverview} first
- * @param {ActivityOverview} second
- */
-function byRelevance({ activity: a }, { activity: b }) {
-  return (
-    Number(hasEnded(a)) - Number(hasEnded(b)) || Date.parse(b.opens_at) - Date.parse(a.opens_at)
-  );
-}
-
-/** @param {Activity} activity */
-export function hasEnded({ phase }) {
-  return phase === "ENDED" || phase === "CLOSED";
-}
-
-/**
  * @param {URLSearchParams} query
  * @param {Overview} overview
  */
 function pageLinks(query, { next }) {
   /** @param {string | null} cursor */
-  const href = (cursor) => withQuery("#/activities", { phase: query.get("phase"), cursor });
+  const href = (cursor) => withQuery("#/activities", { ...filtersOf(query), cursor });
   return h(
     "div",
     { class: "buttons footer" },
     query.has("cursor") && h("a", { class: "button", href: href(null) }, t("first-page")),
     next && h("a", { class: "button", href: href(next) }, t("next-page")),
   );
-}
-
-/** @param {Activity} activity */
-function activityLink(activity) {
-  return [
-    h("a", { href: `#/activity/${activity.id}` }, h("strong", {}, activityName(activity))),
-    h("small", {}, `${strategyLabel(activity)} · ${activity.id.slice(-8)}`),
-  ];
-}
-
-/**
- * Names an activity after what it sells.
- *
- * @param {Activity} activity
- */
-export function activityName({ skus }) {
-  const names = skus
-    .slice(0, NAMED_SKUS_MAX)
-    .map(({ sku }) => sku)
-    .join(", ");
-  return skus.length > NAMED_SKUS_MAX ? `${names} +${skus.length - NAMED_SKUS_MAX}` : names;
-}
-
-/** @param {Activity} activity */
-export function strategyLabel({ strategy, guard = "none" }) {
-  return guard === "none" ? strategy : `${strategy} + ${guard}`;
-}
-
-/** @param {Activity} activity */
-export function phaseBadge({ phase }) {
-  return badge(PHASE_TONES[phase], t(`phase-${phase}`));
-}
-
-/** @param {ActivityOverview} item */
-export function backlog({ activity, traffic }) {
-  const isUnknown = activity.booking === "async" && traffic.backlog === undefined;
-  return isUnknown ? badge("warning", t("unknown")) : formatNumber(traffic.backlog);
-}
-
-/** @param {Activity} activity */
-export function totalStock({ skus, available }) {
-  return {
-    left: available.reduce((sum, line) => sum + line.units, 0),
-    total: skus.reduce((sum, line) => sum + line.stock, 0),
-  };
-}
-
-/** @param {ActivityOverview} item */
-export function oversoldUnits({ oversold = {} }) {
-  return Object.values(oversold).reduce((sum, units) => sum + units, 0);
-}
-
-/**
- * Shows the stock count, unless an oversell has made it meaningless.
- *
- * @param {{ left: number, total: number }} stock
- * @param {number} oversold
- */
-export function stockMeter({ left, total }, oversold) {
-  if (oversold > 0) {
-    return badge("bad", t("oversold", { units: oversold }));
-  }
-  return [
-    t("stock-left", { left, total }),
-    h("progress", { value: left, max: Math.max(total, 1), "aria-hidden": "true" }),
-  ];
 }

@@ -5,16 +5,16 @@ import {
   backlog,
   hasEnded,
   oversoldUnits,
-  phaseBadge,
+  phaseBadges,
   stockMeter,
   strategyLabel,
   totalStock,
-} from "./activities.js";
+} from "./activity-labels.js";
 import { activityActions, changeStock } from "./activity-actions.js";
 import { request } from "./api.js";
 import { fill, h, patch } from "./dom.js";
 import { orderTable } from "./orders.js";
-import { RateChart } from "./rate-chart.js";
+import { liveResults } from "./results.js";
 import { ledger, reconciliation } from "./stock.js";
 import { formatNumber, formatTime, t } from "./text.js";
 import {
@@ -28,44 +28,35 @@ import {
   table,
 } from "./widgets.js";
 
-/** @type {Map<string, (path: string) => Content>} */
-const TABS = new Map([
-  ["orders", (path) => orderTable(`${path}/orders`)],
-  ["ledger", ledger],
-  ["reconciliation", reconciliation],
-  ["settings", settings],
-]);
-
 /** @type {Page} */
 export const activityPage = {
   name: "activity",
   parent: "activities",
   // Without any id, the overview would select all activities instead of failing.
   selection: ({ id }) => ({ activity: id || "none" }),
-  render({ id, query, refresh }) {
+  render({ id, query, signal, refresh }) {
     const live = h("div");
-    const chart = new RateChart();
-    const records = tabs(id, query.get("tab") ?? "");
+    const records = tabs(id, query.get("tab") ?? "", signal);
 
     function onChange() {
       refresh();
       records.reload();
     }
 
+    function onOrder() {
+      refresh();
+      records.select("orders");
+    }
+
     return {
       content: [live, records.element],
-      update({ items: [item], read_at }) {
-        chart.add(read_at, item.traffic.orders_per_s);
-        const panels = [
-          card(t("stock"), stockTable(item, onChange)),
-          card(t("rate-chart"), chart.draw()),
-        ];
+      update({ items: [item] }) {
         patch(
           live,
-          header(item.activity, onChange),
+          header(item.activity, activityActions(item.activity, { onChange, onOrder })),
           oversellNotice(item),
           stats(item),
-          h("div", { class: "columns" }, panels),
+          card(t("stock"), stockTable(item, onChange)),
         );
       },
     };
@@ -74,14 +65,14 @@ export const activityPage = {
 
 /**
  * @param {Activity} activity
- * @param {() => void} onChange
+ * @param {Content} actions
  */
-function header(activity, onChange) {
+function header(activity, actions) {
   const period = `${formatTime(activity.opens_at)} – ${formatTime(activity.closes_at)}`;
   return pageHeader(
-    [activityName(activity), " ", phaseBadge(activity)],
+    [activityName(activity), " ", phaseBadges(activity)],
     [strategyLabel(activity), h("small", {}, period), h("small", { class: "id" }, activity.id)],
-    activityActions(activity, onChange),
+    actions,
   );
 }
 
@@ -135,21 +126,39 @@ function stockTable({ activity, oversold = {} }, onChange) {
  *
  * @param {string} id
  * @param {string} initial
+ * @param {AbortSignal} signal
  */
-function tabs(id, initial) {
+function tabs(id, initial, signal) {
+  const path = `v1/activities/${id}`;
   const bar = h("div", { class: "tabs" });
   const panel = h("div");
-  let current = TABS.has(initial) ? initial : "orders";
+  /** @type {Map<string, (signal: AbortSignal) => Content>} */
+  const views = new Map([
+    ["results", (shown) => liveResults(id, shown)],
+    ["orders", () => orderTable(`${path}/orders`)],
+    ["ledger", () => ledger(path)],
+    ["reconciliation", () => reconciliation(path)],
+    ["settings", () => settings(path)],
+  ]);
+  let current = views.has(initial) ? initial : "results";
+  let showing = new AbortController();
+  signal.addEventListener("abort", () => showing.abort());
 
   /** @param {string} name */
   function select(name) {
+    if (signal.aborted) {
+      return;
+    }
     current = name;
     history.replaceState(null, "", `#/activity/${id}?tab=${name}`);
     reload();
   }
 
   function reload() {
-    const buttons = [...TABS.keys()].map((name) =>
+    if (signal.aborted) {
+      return;
+    }
+    const buttons = [...views.keys()].map((name) =>
       h(
         "button",
         { "aria-pressed": String(name === current), onclick: () => select(name) },
@@ -157,11 +166,13 @@ function tabs(id, initial) {
       ),
     );
     patch(bar, buttons);
-    fill(panel, TABS.get(current)?.(`v1/activities/${id}`));
+    showing.abort();
+    showing = new AbortController();
+    fill(panel, views.get(current)?.(showing.signal));
   }
 
   reload();
-  return { element: card("", bar, panel), reload };
+  return { element: card("", bar, panel), reload, select };
 }
 
 /** @param {string} path */

@@ -1,11 +1,14 @@
 // The form that creates an activity. The API supplies the valid options, defaults and bounds.
 
-import { isProblem, newId, request } from "./api.js";
+import { activityName, describeStock, strategyLabel } from "./activity-labels.js";
+import { isProblem, request } from "./api.js";
+import { Attempts } from "./attempts.js";
 import { fill, h } from "./dom.js";
 import { choice, field, form, numberInput, submitButton, textInput } from "./form.js";
+import { publishedDetails, publishedSummary } from "./published.js";
 import { readSettings, Settings } from "./settings.js";
-import { t, translated } from "./text.js";
-import { button, card, deferred, definitions, pageHeader } from "./widgets.js";
+import { formatTime, t, translated } from "./text.js";
+import { button, card, deferred, definitions, notice, pageHeader } from "./widgets.js";
 
 /** @type {Page} */
 export const createPage = {
@@ -24,6 +27,7 @@ async function createForm() {
   ]);
   const settings = new Settings(api);
   const sections = [
+    card("", h("div", { class: "name-field" }, settings.text("name"))),
     card(t("stock"), skuEditor(settings)),
     card(t("strategy"), strategyPicker(strategies, settings)),
     card(
@@ -44,22 +48,46 @@ async function createForm() {
     h("a", { class: "button", href: "#/activities" }, t("back")),
   ];
 
-  // With a fixed id, retrying after a lost response cannot create a second activity.
-  const id = newId();
-  const element = form(sections, buttons, async (data) => {
+  const attempts = new Attempts();
+  const { id } = attempts;
+  const existing = h("div", { role: "alert" });
+  const element = form([sections, existing], buttons, async (data) => {
     const stocks = data.getAll("stock");
-    const skus = data
-      .getAll("sku")
-      .map((sku, index) => ({ sku: String(sku).trim(), stock: Number(stocks[index]) }));
+    const skus = data.getAll("sku").map((sku, index) => ({ sku, stock: Number(stocks[index]) }));
     const body = { id, strategy: data.get("strategy"), skus, ...readSettings(element) };
-    await request("POST", "v1/activities", { body }).catch((error) => {
+    try {
+      await attempts.run(body, () => request("POST", "v1/activities", { body }));
+    } catch (error) {
       if (!isProblem(error, "activity-exists")) {
         throw error;
       }
-    });
+      // Only this form knows the id, so one of its attempts has created the activity.
+      if (attempts.otherThan(body).length > 0) {
+        fill(existing, createdEarlier(await request("GET", `v1/activities/${id}`)));
+        existing.scrollIntoView({ block: "nearest" });
+        return;
+      }
+    }
     location.hash = `#/activity/${id}`;
   });
   return element;
+}
+
+/** @param {Activity} activity */
+function createdEarlier(activity) {
+  return notice(
+    "warning",
+    t("create-superseded"),
+    t("create-superseded-hint"),
+    definitions("facts", {
+      [t("name")]: activityName(activity),
+      [t("stock")]: describeStock(activity),
+      [t("strategy")]: strategyLabel(activity),
+      [t("opens-at")]: formatTime(activity.opens_at),
+      [t("closes-at")]: formatTime(activity.closes_at),
+    }),
+    h("p", {}, h("a", { href: `#/activity/${activity.id}` }, t("create-open-existing"))),
+  );
 }
 
 /** @param {Settings} settings */
@@ -102,7 +130,8 @@ function strategyPicker(strategies, settings) {
     const { name, method } = strategy;
     const onchange = () => fill(details, strategyDetails(strategy, settings));
     const input = { type: "radio", name: "strategy", value: name, checked: index === 0, onchange };
-    return choice(input, h("strong", {}, name), translated(`api-method-${name}`, method));
+    const hint = [translated(`api-method-${name}`, method), publishedSummary(strategy)];
+    return choice(input, h("strong", {}, name), hint);
   });
   return [
     h("fieldset", { class: "choices", "aria-label": t("strategy") }, choices),
@@ -127,7 +156,8 @@ function strategyPicker(strategies, settings) {
  * @param {Strategy} strategy
  * @param {Settings} settings
  */
-function strategyDetails({ name, choose_it_for, on_failure, options }, settings) {
+function strategyDetails(strategy, settings) {
+  const { name, choose_it_for, on_failure, options } = strategy;
   const supported = new Set(options);
   const guards = supported.has("no-guard") ? ["fence", "lease", "none"] : ["fence", "lease"];
   const profile = definitions("facts", {
@@ -135,7 +165,7 @@ function strategyDetails({ name, choose_it_for, on_failure, options }, settings)
     [t("strategy-on-failure")]: translated(`api-failure-${name}`, on_failure),
   });
   return [
-    h("div", { class: "notice accent" }, h("strong", {}, name), profile),
+    h("div", { class: "notice accent" }, h("strong", {}, name), profile, publishedDetails(strategy)),
     h(
       "div",
       { class: "fields" },

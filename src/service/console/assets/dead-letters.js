@@ -1,6 +1,7 @@
 // The events whose delivery is no longer retried.
 
-import { request } from "./api.js";
+import { isProblem, request } from "./api.js";
+import { Superseded } from "./attempts.js";
 import { confirmAction } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import { MISSING, t } from "./text.js";
@@ -60,7 +61,7 @@ function replay({ id }, onDone) {
     title: t("replay"),
     explanation: t("replay-hint"),
     async run() {
-      await request("POST", `v1/outbox/dead/${id}/replay`);
+      await resolve(id, "replay");
       return t("replay-done");
     },
     onDone,
@@ -91,9 +92,19 @@ function discard({ id }, onDone) {
     explanation: t("discard-hint"),
     kind: "danger",
     async run() {
-      await request("POST", `v1/outbox/dead/${id}/discard`);
+      await resolve(id, "discard");
       return t("discard-done");
     },
     onDone,
+  });
+}
+
+/**
+ * @param {string} id
+ * @param {"replay" | "discard"} action
+ */
+async function resolve(id, action) {
+  await request("POST", `v1/outbox/dead/${id}/${action}`).catch((error) => {
+    throw isProblem(error, "not-found") ? new Superseded(t("dead-letter-superseded")) : error;
   });
 }

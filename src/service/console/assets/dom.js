@@ -71,6 +71,9 @@ function patchNode(node, wanted) {
   if (node instanceof HTMLElement && wanted instanceof HTMLElement) {
     node.onclick = wanted.onclick;
   }
+  if (node instanceof HTMLInputElement && wanted instanceof HTMLInputElement) {
+    node.checked = wanted.checked;
+  }
   patch(node, [...wanted.childNodes]);
 }
 

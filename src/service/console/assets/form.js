@@ -83,7 +83,8 @@ export function submitButton(label, kind = "primary") {
 }
 
 /**
- * Builds a form that ignores further submissions while one is in progress.
+ * Builds a form that ignores further submissions while one is in progress. It first trims its text
+ * inputs, because a pasted id often has spaces around it, and would then be a different id.
  *
  * @param {Content} fields
  * @param {Content} buttons
@@ -97,6 +98,14 @@ export function form(fields, buttons, submit) {
   async function onsubmit(event) {
     event.preventDefault();
     if (element.ariaBusy) {
+      return;
+    }
+    for (const input of element.querySelectorAll("input")) {
+      if (input.type === "text" || input.type === "search") {
+        input.value = input.value.trim();
+      }
+    }
+    if (!element.reportValidity()) {
       return;
     }
     element.ariaBusy = "true";

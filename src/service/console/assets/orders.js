@@ -1,10 +1,11 @@
 // Finds and lists orders, and pays, cancels or refunds them.
 
 import { request, withQuery } from "./api.js";
+import { Attempts, Superseded } from "./attempts.js";
 import { confirmAction } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import { choice, field, form, submitButton, textInput } from "./form.js";
-import { formatTime, t, translated } from "./text.js";
+import { formatTime, paragraph, t, translated } from "./text.js";
 import {
   badge,
   button,
@@ -30,8 +31,8 @@ const STATUS_TONES = {
 export const ordersPage = {
   name: "orders",
   render({ id, query }) {
-    const user = textInput({ type: "search", value: query.get("user") ?? "" });
-    const order = textInput({ type: "search", value: query.get("order") ?? "" });
+    const user = textInput({ type: "search", value: query.get("user")?.trim() });
+    const order = textInput({ type: "search", value: query.get("order")?.trim() });
     const orderId = id || order.value;
     const results = card("", orderId ? ordersWithId(orderId) : ordersOfUser(user.value));
 
@@ -40,9 +41,8 @@ export const ordersPage = {
       fill(results, ordersOfUser(user.value));
     });
     const byId = form(field(t("order-id"), order), submitButton(t("find-order")), () => {
-      const wanted = order.value.trim();
-      history.pushState(null, "", withQuery("#/orders", { order: wanted }));
-      fill(results, wanted ? ordersWithId(wanted) : ordersOfUser(""));
+      history.pushState(null, "", withQuery("#/orders", { order: order.value }));
+      fill(results, ordersWithId(order.value));
     });
     byUser.className = "search";
     byId.className = "search";
@@ -91,14 +91,40 @@ function columns(reload) {
     { heading: t("order"), cell: ({ id }) => idLink("orders", id) },
     { heading: t("activity"), cell: ({ activity_id }) => idLink("activity", activity_id) },
     { heading: t("user"), cell: ({ user_id }) => user_id },
-    {
-      heading: t("items"),
-      cell: ({ lines }) => lines.map(({ sku, quantity }) => h("div", {}, `${sku} × ${quantity}`)),
-    },
+    { heading: t("items"), cell: (order) => items(order).map((item) => h("div", {}, item)) },
     { heading: t("status"), cell: statusBadge },
     { heading: t("created-at"), cell: ({ created_at }) => formatTime(created_at) },
     { heading: t("actions"), class: "actions", cell: (order) => actions(order, reload) },
   ];
+}
+
+/** @param {Order} order */
+function items({ lines }) {
+  return lines.map(({ sku, quantity }) => `${sku} × ${quantity}`);
+}
+
+/**
+ * States in a sentence what an order is now.
+ *
+ * @param {Order} order
+ */
+export function describeOrder(order) {
+  const { user_id: user, status, reason, closed_at } = order;
+  const subject = { user, items: items(order).join(", ") };
+  return reason && closed_at
+    ? t("order-closed-at", { ...subject, time: formatTime(closed_at), reason: reasonLabel(reason) })
+    : t("order-has-status", { ...subject, status: t(`status-${status}`) });
+}
+
+/**
+ * Reads an order again. The API responds to a repeated cancellation or refund as it does to the
+ * first, so only a read beforehand shows that someone else has acted since the table was loaded.
+ *
+ * @param {Order} order
+ * @returns {Promise<Order>}
+ */
+function reread({ id }) {
+  return request("GET", `v1/orders/${id}`);
 }
 
 /** @param {Order} order */
@@ -136,6 +162,9 @@ function actions(order, onDone) {
  * @param {() => void} onDone
  */
 function pay(order, onDone) {
+  /** @type {Attempts<{ provider_txn: string }>} */
+  const attempts = new Attempts();
+  const path = `v1/orders/${order.id}/payments`;
   const provider = textInput();
   const transaction = textInput();
   confirmAction({
@@ -144,8 +173,15 @@ function pay(order, onDone) {
     fields: [field(t("provider"), provider), field(t("transaction"), transaction)],
     async run() {
       const body = { provider: provider.value, provider_txn: transaction.value };
+      // A corrected transaction would be a second payment, with a refund that nobody is owed.
+      const [earlier] = attempts.otherThan(body);
+      const current = earlier && (await reread(order));
+      if (current && current.status !== "PENDING_PAYMENT") {
+        const hint = t("pay-superseded", { transaction: earlier.provider_txn });
+        throw new Superseded(paragraph(describeOrder(current), hint));
+      }
       /** @type {{ outcome: string }} */
-      const { outcome } = await request("POST", `v1/orders/${order.id}/payments`, { body });
+      const { outcome } = await attempts.run(body, () => request("POST", path, { body }));
       return t(`payment-${outcome}`);
     },
     onDone,
@@ -162,6 +198,10 @@ function cancel(order, onDone) {
     explanation: t("cancel-hint", { user: order.user_id }),
     kind: "danger",
     async run() {
+      const current = await reread(order);
+      if (current.status !== "PENDING_PAYMENT" && current.status !== "ACCEPTED") {
+        throw new Superseded(describeOrder(current));
+      }
       await request("POST", `v1/orders/${order.id}/cancel`, { body: {} });
       return t("cancel-done");
     },
@@ -180,6 +220,10 @@ function refund(order, onDone) {
     fields: choice({ name: "restock", checked: true }, t("restock"), t("restock-hint")),
     kind: "danger",
     async run(data) {
+      const current = await reread(order);
+      if (current.status !== "PAID") {
+        throw new Superseded(paragraph(describeOrder(current), t("refund-superseded")));
+      }
       const body = { restock: data.has("restock") };
       await request("POST", `v1/orders/${order.id}/refund`, { body });
       return t("refund-done");

@@ -2,6 +2,7 @@
 
 import { activitiesPage } from "./activities.js";
 import { activityPage } from "./activity.js";
+import { comparisonPage } from "./comparison.js";
 import { createPage } from "./create.js";
 import { deadLettersPage } from "./dead-letters.js";
 import { ordersPage } from "./orders.js";
@@ -10,6 +11,7 @@ import { refundsPage } from "./refunds.js";
 export const PAGES = [
   activitiesPage,
   activityPage,
+  comparisonPage,
   createPage,
   ordersPage,
   refundsPage,

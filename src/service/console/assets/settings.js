@@ -1,7 +1,7 @@
 // The controls for an activity's optional settings, each named by its JSON path.
 
 import { fill, h } from "./dom.js";
-import { choice, field, options } from "./form.js";
+import { choice, field, options, textInput } from "./form.js";
 import { fieldsOf, typeOf } from "./schema.js";
 import { t } from "./text.js";
 
@@ -27,6 +27,11 @@ export class Settings {
   /** @param {string} path */
   number(path) {
     return labelled(path, this.#numberInput(path));
+  }
+
+  /** @param {string} path */
+  text(path) {
+    return labelled(path, textInput({ required: false, "data-setting": path }));
   }
 
   /** @param {string} path */

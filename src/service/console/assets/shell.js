@@ -4,6 +4,7 @@ import { isProblem, poll, request, withQuery } from "./api.js";
 import { toasts } from "./dialog.js";
 import { docsPage } from "./docs.js";
 import { fill, h, patch } from "./dom.js";
+import { ignoreRepeatedClicks } from "./double-click.js";
 import { field, form, submitButton, tokenInput } from "./form.js";
 import { onSignOutElsewhere, signOut, storedToken, storeToken } from "./session.js";
 import { formatTime, language, switchLanguage, t } from "./text.js";
@@ -48,6 +49,7 @@ export function start(all) {
   );
   fill(document.body, header, main, toasts);
   discardOnLeaving();
+  ignoreRepeatedClicks();
 
   if (location.pathname.endsWith("/docs")) {
     showNavigation("docs");

@@ -49,6 +49,15 @@ export function translated(key, original) {
   return messages[key] ?? original;
 }
 
+/**
+ * Joins sentences into a paragraph. Chinese has no spaces between them.
+ *
+ * @param {(string | false)[]} sentences
+ */
+export function paragraph(...sentences) {
+  return sentences.filter(Boolean).join(language === "zh" ? "" : " ");
+}
+
 /** @param {number | null | undefined} value */
 export function formatNumber(value) {
   return typeof value === "number" ? numbers.format(value) : MISSING;

@@ -59,8 +59,16 @@ interface ActivityOverview {
 
 interface Activity {
   id: string;
+  name?: string;
   strategy: string;
   guard?: string;
+  gate?: string;
+  lock?: { scope?: string; ttl_ms: number; wait_ms: number };
+  deduct?: string;
+  batch_max: number;
+  buckets?: number;
+  limits?: boolean;
+  rate_limits?: { per_user?: { rate_per_s: number }; per_sku?: { rate_per_s: number } };
   booking: "sync" | "async";
   state: "OPEN" | "PAUSED" | "CLOSED";
   phase: "SCHEDULED" | "OPEN" | "PAUSED" | "ENDED" | "CLOSED";
@@ -79,6 +87,60 @@ interface Strategy {
   available: boolean;
   missing?: string;
   options: string[];
+  published?: {
+    orders_per_s?: number;
+    p99_ms?: number;
+    process_outage_s?: number;
+    node_outage_s?: number;
+    conditions: PublishedConditions;
+  };
+}
+
+interface PublishedConditions {
+  database: string;
+  replicated: boolean;
+  round_trip_ms: number;
+  batch_max: number;
+  p99_buyers_per_s?: number;
+  cores: number;
+  processor: string;
+  report: string;
+}
+
+interface SaleResults {
+  activity: Activity;
+  read_at: string;
+  record: "full" | "partial" | "none";
+  processes?: number;
+  purchases?: { outcome: string; status: number; count: number }[];
+  latency_ms?: { winners?: Distribution; losers?: Distribution };
+  speed: {
+    orders: number;
+    peak_orders_per_s?: number;
+    time_to_sell_out_s?: number;
+    step_s: number;
+    timeline: TimelinePoint[];
+  };
+  contention?: {
+    lock_wait_ms?: Distribution;
+    lock_hold_ms?: Distribution;
+    batch_size?: Distribution;
+    conflicts?: number;
+    rejected_writes?: number;
+  };
+}
+
+interface Distribution {
+  count: number;
+  p50: number;
+  p99: number;
+  max: number;
+}
+
+interface TimelinePoint {
+  at: string;
+  orders: number;
+  refusals?: number;
 }
 
 interface Order {
@@ -89,6 +151,7 @@ interface Order {
   reason?: string;
   lines: { sku: string; quantity: number }[];
   created_at: string;
+  closed_at?: string;
 }
 
 interface LedgerEntry {

@@ -81,7 +81,7 @@ export function spinner(label = t("loading")) {
 /**
  * Lists values with their labels.
  *
- * @param {"stats" | "facts"} layout
+ * @param {"stats" | "facts" | "metrics"} layout
  * @param {Record<string, Content>} values
  */
 export function definitions(layout, values) {

@@ -1,0 +1,218 @@
+// Chooses a strategy, reads a sale's results, and compares sales.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import fs from "node:fs";
+import path from "node:path";
+import { test } from "node:test";
+
+import { audit, enter, follow, press, see, visit } from "./browser.mjs";
+import { Flashlock, serve, temporaryDirectory, until } from "./process.mjs";
+
+/** A database from before results were recorded, and its sale with five orders. */
+const EARLIER_RELEASE = {
+  database: "tests/fixtures/1bc9cdd/sqlite.sql",
+  sale: "00000000-0000-7000-8000-000000000012",
+};
+
+/** Sends `buyers` purchases to a sale, and returns its results once they count all of them. */
+async function sell(service, id, buyers) {
+  const lines = [{ sku: "tea", quantity: 1 }];
+  for (let n = 0; n < buyers; n++) {
+    await service.send(`v1/activities/${id}/orders`, { user_id: `user-${n}`, lines });
+  }
+  return until(async () => {
+    const results = await service.call(`v1/activities/${id}/results`);
+    return results.purchases.reduce((sum, { count }) => sum + count, 0) === buyers && results;
+  });
+}
+
+/** Returns the value beside a label in a list of metrics. */
+function metric(scope, label) {
+  return scope.locator(`.metrics dt:text-is("${label}") + dd`);
+}
+
+/** Returns the values in the first row of the comparison that has this label. */
+async function row(page, label) {
+  const cells = page.locator(`tr:has(> th:text-is("${label}"))`).first().locator("td");
+  await cells.first().waitFor();
+  return cells.allInnerTexts();
+}
+
+/** Downloads the CSV file, and returns an object for each row. */
+async function downloadCsv(page, label) {
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, label)]);
+  const bytes = fs.readFileSync(await download.path());
+  assert.deepEqual([...bytes.subarray(0, 3)], [0xef, 0xbb, 0xbf]);
+
+  const lines = bytes.subarray(3).toString().trimEnd().split("\r\n");
+  const [headings, ...rows] = lines.map((line) =>
+    [...`${line},`.matchAll(/(?:"((?:[^"]|"")*)"|([^,"]*)),/g)].map(
+      ([, quoted, bare]) => quoted?.replaceAll('""', '"') ?? bare,
+    ),
+  );
+  return rows.map((cells) => {
+    assert.equal(cells.length, headings.length);
+    return Object.fromEntries(headings.map((heading, index) => [heading, cells[index]]));
+  });
+}
+
+test("the form shows published measurements, and the list filters by strategy", async (t) => {
+  const service = await serve(t);
+  await service.createSale("cup");
+  const strategies = await service.call("v1/strategies");
+  const { published } = strategies.find(({ name }) => name === "db-unique-insert");
+
+  await visit(`${service.url}#/create`, {}, async (page) => {
+    await enter(page, { Name: " Spring <b>sale</b> ", SKU: "tea" });
+    await page.getByRole("radio", { name: "db-unique-insert" }).check();
+    for (const [label, value] of [
+      ["Orders/s", published.orders_per_s],
+      ["p99 latency (ms)", published.p99_ms],
+      ["Outage if a process is killed (s)", published.process_outage_s],
+    ]) {
+      assert.equal(await metric(page, label).innerText(), value.toLocaleString("en"));
+    }
+    assert.equal(await page.getByText("Outage if a node is killed").count(), 0);
+    await see(page, `The p99 is at ${published.conditions.p99_buyers_per_s} buyers/s`);
+    await audit(page, "published");
+    await press(page, "Create activity");
+    await see(page.getByRole("heading", { level: 1 }), "Spring <b>sale</b>");
+    await see(page, "No purchases yet");
+
+    await follow(page, "Activities");
+    await see(page, "cup");
+    await page.getByLabel("Strategy").selectOption("db-unique-insert");
+    await page.getByRole("row", { name: "cup" }).waitFor({ state: "detached" });
+    await page.locator("select:focus").waitFor();
+    await follow(page, "Open");
+    await page.reload();
+    await see(page, "Spring <b>sale</b>");
+    assert.equal(await page.locator("tbody tr").count(), 1);
+    assert.equal(await page.getByLabel("Strategy").inputValue(), "db-unique-insert");
+  });
+});
+
+test("a sale's page follows its results", async (t) => {
+  const service = await serve(t);
+  const id = await service.createSale("tea", { strategy: "db-unique-insert" });
+  await visit(`${service.url}#/activity/${id}`, {}, async (page) => {
+    await see(page, "No purchases yet");
+    const { latency_ms } = await sell(service, id, 25);
+    await see(metric(page, "Sold out (409)"), /^15$/);
+    await see(metric(page, "Orders"), /^10$/);
+    assert.equal(await metric(page, "Booked (201)").innerText(), "10");
+    const p99 = await metric(page, "p99").first().innerText();
+    assert.equal(p99, latency_ms.winners.p99.toLocaleString("en"));
+    await see(page, "Wait for the lock");
+
+    for (const [series, total] of Object.entries({ orders: 10, refusals: 15 })) {
+      const bars = await page.locator(`.timeline .${series} title`).allTextContents();
+      const counts = bars.map((title) => Number(title.split("·")[1]));
+      assert.equal(
+        counts.reduce((sum, count) => sum + count, 0),
+        total,
+      );
+    }
+    await audit(page, "results");
+  });
+});
+
+test("sales that are selected in the list appear side by side, and as CSV", async (t) => {
+  const service = await serve(t);
+  const name = '双十一 "绿茶", 第一场';
+  const first = await service.createSale("tea", { name });
+  const second = await service.createSale("tea", { name: "=1+1", strategy: "db-unique-insert" });
+  await sell(service, first, 14);
+  await sell(service, second, 3);
+
+  let address;
+  await visit(service.url, {}, async (page) => {
+    await page.getByLabel(`Compare ${name}`).check();
+    assert(await page.getByRole("button", { name: "Compare" }).isDisabled());
+    await page.getByLabel("Strategy").selectOption("db-unique-insert");
+    await page.getByRole("row", { name }).waitFor({ state: "detached" });
+    await page.getByLabel("Compare =1+1").check();
+    await audit(page, "selection");
+    await press(page, "Compare");
+
+    await see(page, "not a benchmark");
+    assert.deepEqual(await row(page, "Booked (201)"), ["10", "3"]);
+    assert.deepEqual(await row(page, "Sold out (409)"), ["4", "0"]);
+    assert.equal((await row(page, "Time to sell out (s)"))[1], "–");
+    await audit(page, "comparison");
+    const sales = await downloadCsv(page, "Download CSV");
+    assert.deepEqual(
+      sales.map((sale) => [sale.Name, sale["Activity ID"], sale["Purchases: Sold out (409)"]]),
+      [
+        [name, first, "4"],
+        ["'=1+1", second, "0"],
+      ],
+    );
+    assert.equal(sales[1]["Speed: Time to sell out (s)"], "");
+    address = page.url();
+  });
+
+  await visit(address, { locale: "zh" }, async (page) => {
+    await see(page, "不能当作基准测试");
+    assert.deepEqual(await row(page, "下单成功（201）"), ["10", "3"]);
+    await audit(page, "comparison-zh");
+    assert.equal((await downloadCsv(page, "下载 CSV"))[0].名称, name);
+    await follow(page, "重新选择");
+    await see(page, "已选 2 个");
+    await press(page, "清空");
+    assert.equal(await page.locator("input:checked").count(), 0);
+  });
+});
+
+test("a comparison has a limit, keeps names as text, and survives a missing sale", async (t) => {
+  const service = await serve(t);
+  const names = ["+1", "-2", "@SUM(A1)", "＝1", "11-11", "x".repeat(100), "seventh"];
+  const ids = [];
+  for (const name of names) {
+    ids.push(await service.createSale("tea", { name }));
+  }
+
+  const address = (sales) => `${service.url}#/compare?sales=${sales.join(",")}`;
+  await visit(address(ids), { expectedErrors: /status of 40[04]/ }, async (page) => {
+    await see(page, "Only the first 6 sales");
+    await audit(page, "comparison-of-six");
+    assert.deepEqual(
+      (await downloadCsv(page, "Download CSV")).map((sale) => sale.Name),
+      ["'+1", "'-2", "'@SUM(A1)", "'＝1", "'11-11", names[5]],
+    );
+    await follow(page, "Change selection");
+    assert(await page.getByLabel("Compare seventh").isDisabled());
+
+    const deleted = randomUUID();
+    await page.goto(address([ids[0], deleted, ids[0], ids[1].slice(0, 9)]));
+    await see(page, `The activity ${deleted} was not found`);
+    assert.deepEqual(await row(page, "Stock"), ["10"]);
+    await page.goto(address([]));
+    await see(page, "There are no sales to compare");
+  });
+});
+
+test("a sale of an earlier release has no record, instead of zeros", async (t) => {
+  const database = path.join(temporaryDirectory(), "earlier.db");
+  execFileSync("sqlite3", [database], { input: fs.readFileSync(EARLIER_RELEASE.database) });
+  const options = ["--database-url", `sqlite:${database}`, "--without-tokens"];
+  const service = await Flashlock.start(t, "serve", ...options);
+  const recent = await service.createSale("tea");
+  await sell(service, recent, 2);
+
+  await visit(`${service.url}#/activity/${EARLIER_RELEASE.sale}`, {}, async (page) => {
+    await see(page, "An earlier release ran this sale");
+    await see(page, "Orders per");
+    assert.equal(await page.getByText(/Refusals per|All requests|p99/).count(), 0);
+
+    await page.goto(`${service.url}#/compare?sales=${EARLIER_RELEASE.sale},${recent}`);
+    assert.deepEqual(await row(page, "All requests"), ["No record", "2"]);
+    assert.deepEqual(await row(page, "Orders"), ["5", "2"]);
+    await audit(page, "no-record");
+    const [earlier] = await downloadCsv(page, "Download CSV");
+    assert.equal(earlier["Conditions: Record of purchases"], "No record");
+    assert.equal(earlier["Purchases: All requests"], "");
+  });
+});
