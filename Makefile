@@ -35,7 +35,7 @@ help:
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
 	@echo '               Verify other lock libraries and ours, and regenerate docs/results/libraries'
-	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, backlog, console, shop, ordinary, java-spike, java-map, recipes, cold-start or adapter)'
+	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, backlog, console, shop, ordinary, java-spike, java-map, recipes, cold-start, adapter or baseline)'
 	@echo 'make peers     Fetch the Python and Node lock libraries and Curator for examples/adapters'
 	@echo 'make test-quick'
 	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'

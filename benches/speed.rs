@@ -12,6 +12,8 @@
 mod adapter;
 #[path = "speed/backlog.rs"]
 mod backlog;
+#[path = "speed/baseline.rs"]
+mod baseline;
 #[path = "speed/book.rs"]
 mod book;
 #[path = "../tests/service/tls/certificates.rs"]
@@ -100,6 +102,7 @@ enum Benchmark {
     Recipes,
     ColdStart,
     Adapter,
+    Baseline,
 }
 
 #[derive(Parser)]
@@ -119,7 +122,7 @@ struct Options {
     #[arg(long, value_delimiter = ',', default_values = ["postgres", "mariadb"])]
     #[arg(value_parser = ["postgres", "mariadb", "mysql"])]
     databases: Vec<String>,
-    /// Number of rounds per measurement [default: 3 for flow, overload, ordinary, recipes and cold-start, 33 for console, otherwise 5]
+    /// Number of rounds per measurement [default: 3 for flow, overload, ordinary, recipes and cold-start, 33 for console and baseline, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
@@ -128,6 +131,9 @@ struct Options {
     /// The report.json whose map `java-map` runs
     #[arg(long)]
     report: Option<PathBuf>,
+    /// The absolute path of the binary that `baseline` compares with
+    #[arg(long)]
+    baseline: Option<String>,
     /// Passed by `cargo bench` and ignored
     #[arg(long, hide = true)]
     bench: bool,
@@ -180,6 +186,10 @@ async fn main() -> Outcome<()> {
             Benchmark::Recipes => recipes::recipes(rounds(3)).await?,
             Benchmark::ColdStart => recipes::cold_start(rounds(3)).await?,
             Benchmark::Adapter => adapter::adapter(rounds(5)).await?,
+            Benchmark::Baseline => {
+                let other = options.baseline.as_deref().ok_or("give --baseline PATH")?;
+                baseline::baseline(&options.overload.binary, other, rounds(33)).await?
+            }
             Benchmark::Backlog => backlog::backlog().await?,
         });
     }

@@ -59,18 +59,20 @@ async fn orders_per_s(sale: &Sale) -> Outcome<f64> {
     Ok(responses.expect_only(&[201])?.per_s(201))
 }
 
-/// Sends the request of console `n`. Half of the consoles show the list, and half the sale.
+/// Sends the requests of console `n`. Half of the consoles show the list, and half the sale, whose
+/// results they read at every second poll.
 async fn poll(http: &reqwest::Client, sale: &Sale, n: u32) -> Outcome<()> {
-    let mut url = format!("{}/v1/overview", sale.service.url());
-    if n % 2 == 1 {
-        url = format!("{url}?activity={}", sale.activity);
-    }
+    let activity = &sale.activity;
+    let overview = format!("overview?activity={activity}");
+    let paths = match n % 4 {
+        1 => vec![overview, format!("activities/{activity}/results")],
+        3 => vec![overview],
+        _ => vec!["overview".to_string()],
+    };
     sleep(POLL_INTERVAL * n / CONSOLES).await;
-    http.get(url)
-        .send()
-        .await?
-        .error_for_status()?
-        .bytes()
-        .await?;
+    for path in paths {
+        let request = http.get(format!("{}/v1/{path}", sale.service.url()));
+        request.send().await?.error_for_status()?.bytes().await?;
+    }
     Ok(())
 }

@@ -35,7 +35,7 @@ pub struct OverloadOptions {
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_values_t = Case::value_variants().to_vec())]
     sales: Vec<Case>,
-    /// The absolute path of the binary that `overload` and `opening` measure [default: this checkout's]
+    /// The absolute path of the binary that `overload`, `opening` and `baseline` measure [default: this checkout's]
     #[arg(long, default_value = CURRENT, hide_default_value = true)]
     pub binary: String,
 }
