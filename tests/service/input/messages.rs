@@ -52,6 +52,32 @@ async fn an_invalid_body_is_explained_in_terms_of_json() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_field_creates_no_activity() {
+    let shop = Shop::open("sqlite", 1, "").await;
+    let url = format!("{}/v1/activities", shop.services[0].url());
+    let http = flashlock_platform::http::http_client().build().unwrap();
+    #[rustfmt::skip]
+    let cases = [
+        ("/skus/0/stock", r#""skus": [{"sku": "tea", "stock": 100, "stock": 1000}]"#),
+        ("/skus", r#""skus": [{"sku": "tea", "stock": 1}], "skus": [{"sku": "cup", "stock": 1}]"#),
+        ("/name", r#""skus": [{"sku": "tea", "stock": 1}], "name": "Spring", "name": null"#),
+    ];
+    for (pointer, fields) in cases {
+        let request = http
+            .post(&url)
+            .header("content-type", "application/json")
+            .body(format!(r#"{{"strategy": "db-version", {fields}}}"#));
+        let problem: Value = request.send().await.unwrap().json().await.unwrap();
+        assert_eq!(problem["pointer"], pointer, "{problem}");
+        assert!(
+            text(&problem["detail"]).ends_with("must not be repeated"),
+            "{problem}"
+        );
+    }
+    assert_eq!(shop.number("SELECT COUNT(*) FROM activity").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_url_is_explained() {
     let shop = Shop::open("sqlite", 1, "").await;
     #[rustfmt::skip]

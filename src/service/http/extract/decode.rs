@@ -1,6 +1,7 @@
 //! Decodes an [`Input`] into a request's type. Two rules differ from those of `serde_json`: a field
 //! that is null is absent, and a struct must be an object, never an array.
 
+use std::collections::HashSet;
 use std::num::IntErrorKind;
 
 use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor};
@@ -102,6 +103,13 @@ impl<'de> Deserializer<'de> for &'de Input<'de> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        // A struct refuses a repeated field itself, but a map would keep its last value.
+        if let Input::Object(members) = self {
+            let mut names = HashSet::new();
+            if let Some(member) = members.iter().find(|member| !names.insert(&member.name)) {
+                return Err(InputError::repeated(&member.name));
+            }
+        }
         self.deserialize_struct("", &[], visitor)
     }
 

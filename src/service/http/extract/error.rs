@@ -28,6 +28,10 @@ impl InputError {
         Self::new(format!("must be {expected}, but is {found}"))
     }
 
+    pub(super) fn repeated(name: &str) -> Self {
+        Self::new("must not be repeated").within(name)
+    }
+
     /// Moves the error into the field or array item `segment`.
     pub(super) fn within(mut self, segment: impl ToString) -> Self {
         self.path.insert(0, segment.to_string());
@@ -101,6 +105,6 @@ impl de::Error for InputError {
     }
 
     fn duplicate_field(name: &'static str) -> Self {
-        Self::new("must not be repeated").within(name)
+        Self::repeated(name)
     }
 }
