@@ -371,7 +371,7 @@ async fn wait_for_offer(mut pushes: broadcast::Receiver<PushInfo>, owner: String
     let owner = Value::BulkString(owner.into_bytes());
     let is_unrelated =
         |push: PushInfo| push.kind == PushKind::Message && !push.data.contains(&owner);
-    let offered = async { while pushes.recv().await.is_ok_and(&is_unrelated) {} };
+    let offered = async { while pushes.recv().await.is_ok_and(is_unrelated) {} };
     let _offered_or_timed_out = timeout(limit, offered).await;
 }
 

@@ -327,7 +327,7 @@ impl<'a> History<'a> {
             .filter(is_booked)
             .map(|(at, _)| at)
             .max()?;
-        Some((start, end)).filter(|_| self.is_sold_out())
+        self.is_sold_out().then_some((start, end))
     }
 
     /// Returns the time that it took to sell out, or `None` if the stock did not sell out.

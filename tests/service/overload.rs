@@ -209,7 +209,7 @@ mod alone {
             let id = json!({"id": format!("00000000-0000-4000-8000-0000000{n}0042")});
             let activity = &shop.create(strategy, &[("tea", 1_000_000)], id).await;
             let buyers = join_all((0..16).map(async |client| {
-                for n in 0.. {
+                for n in 0..u64::MAX {
                     shop.buy(0, activity, &format!("u{client}-{n}"), "1", "tea")
                         .await;
                 }

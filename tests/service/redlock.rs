@@ -45,7 +45,7 @@ mod alone {
 
         let sold = Cell::new(0);
         let client = async |client: usize| {
-            for n in 0.. {
+            for n in 0..u64::MAX {
                 let response = shop
                     .click(client % 2, &activity, &format!("{client}-{n}"), "1", "tea")
                     .await;

@@ -1,5 +1,6 @@
 //! Renders `report.html`, a self-contained page with inline styles, script and charts.
 
+use minijinja::value::Serde;
 use minijinja::{Environment, Value, context};
 
 use super::svg;
@@ -82,12 +83,12 @@ impl Page {
             chart => section.chart.as_ref().map(|chart| self.chart(chart)),
             table => self.table(&section.table),
             command => section.command.as_ref().map(|command| self.text(command)),
-            visibility => section.visibility,
+            visibility => Serde(section.visibility),
         }
     }
 
     fn chart(self, chart: &Chart) -> Value {
-        context! { id => chart.id, svg => Value::from_safe_string(svg::inline(chart, self.0)) }
+        context! { id => &chart.id, svg => Value::from_safe_string(svg::inline(chart, self.0)) }
     }
 
     fn table(self, table: &Table) -> Value {
@@ -107,7 +108,9 @@ impl Page {
                 context! { text, class => "number", value => value.value.min(f64::MAX) }
             }
             Cell::Text(_) => context! { text, class => "text" },
-            Cell::Status { status, link, .. } => context! { text, class => status, link },
+            Cell::Status { status, link, .. } => {
+                context! { text, class => Serde(status), link => link.as_deref() }
+            }
         }
     }
 }

@@ -102,7 +102,7 @@ impl Markdown {
         }
 
         let mut output = comfy_table::Table::new();
-        output.load_preset(ASCII_MARKDOWN);
+        output.load_style(ASCII_MARKDOWN);
         output.set_header(
             table
                 .headings

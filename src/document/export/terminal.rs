@@ -1,12 +1,13 @@
 //! Renders the summary and the full tables for the terminal.
 
-use comfy_table::{ColumnConstraint, ContentArrangement};
+use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, TableStyle};
 
 use crate::text::{Language, Text, text};
 use crate::{Cell, Document, Section, Summary, Table};
 
-/// A `comfy_table` preset whose only border is a rule under the headings.
-const BORDERS: &str = "     ──            ";
+/// The only border is a rule under the headings.
+const BORDERS: TableStyle =
+    TableStyle::new().header_separator(LineStyle::none().fill('─').junction('─'));
 const WIDTH: u16 = 100;
 const NAME_WIDTH_MAX: usize = 24;
 const FULL_TABLE_WIDTH: u16 = 160;
@@ -156,7 +157,7 @@ fn table_part(
 ) -> String {
     let columns = || std::iter::once(0).chain(columns.iter().copied());
     let mut table = comfy_table::Table::new();
-    table.load_preset(BORDERS);
+    table.load_style(BORDERS);
     table.set_content_arrangement(ContentArrangement::Dynamic);
     table.set_width(width);
     // A heading of two parts, such as a metric and its condition, takes two lines.

@@ -164,7 +164,7 @@ mod alone {
             .await;
 
         let others = async {
-            for n in 0.. {
+            for n in 0..u64::MAX {
                 shop.buy(0, activity, &format!("u{n}"), "1", "tea").await;
             }
         };
