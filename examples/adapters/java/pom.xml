@@ -15,7 +15,7 @@
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.23.0</version>
+      <version>2.23.1</version>
     </dependency>
   </dependencies>
 
@@ -32,7 +32,7 @@
     <profile>
       <id>redisson</id>
       <properties>
-        <library.version>4.8.0</library.version>
+        <library.version>4.9.0</library.version>
       </properties>
       <dependencies>
         <dependency>
@@ -58,7 +58,7 @@
     <profile>
       <id>spring-redis</id>
       <properties>
-        <library.version>7.2.0</library.version>
+        <library.version>7.2.1</library.version>
       </properties>
       <dependencies>
         <dependency>
@@ -76,7 +76,7 @@
     <profile>
       <id>spring-jdbc</id>
       <properties>
-        <library.version>7.2.0</library.version>
+        <library.version>7.2.1</library.version>
       </properties>
       <dependencies>
         <dependency>
@@ -97,7 +97,7 @@
         <dependency>
           <groupId>com.mysql</groupId>
           <artifactId>mysql-connector-j</artifactId>
-          <version>9.7.0</version>
+          <version>26.10.0</version>
         </dependency>
       </dependencies>
     </profile>
@@ -122,7 +122,7 @@
     <profile>
       <id>lock4j</id>
       <properties>
-        <library.version>2.2.6</library.version>
+        <library.version>2.2.7</library.version>
       </properties>
       <dependencies>
         <dependency>

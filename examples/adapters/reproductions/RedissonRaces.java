@@ -25,8 +25,9 @@ final class RedissonRaces {
                 "after a hand-over inside one process, the held lock expires");
     }
 
+    /** Every hold has the same owner. */
     static void lateRenewalReply(RedissonClient client) throws Exception {
-        Reproduction.report(expiresWhileHeld(client, 1, () -> Thread.currentThread().getId()),
+        Reproduction.report(expiresWhileHeld(client, 1, () -> 1),
                 "a thread unlocks and locks again, and its held lock expires");
     }
 

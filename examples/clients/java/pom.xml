@@ -11,7 +11,7 @@
     <dependency>
       <groupId>com.fasterxml.jackson.datatype</groupId>
       <artifactId>jackson-datatype-jsr310</artifactId>
-      <version>2.21.8</version>
+      <version>2.23.1</version>
     </dependency>
     <dependency>
       <groupId>org.openapitools</groupId>
@@ -26,7 +26,7 @@
     <dependency>
       <groupId>jakarta.annotation</groupId>
       <artifactId>jakarta.annotation-api</artifactId>
-      <version>1.3.5</version>
+      <version>3.0.0</version>
     </dependency>
     <dependency>
       <groupId>com.standardwebhooks</groupId>

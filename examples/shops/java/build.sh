@@ -9,7 +9,7 @@ dir=$(realpath "$here/../../..")/target/shops/java
 rm -rf "$dir"
 mvn --quiet --batch-mode --file "$here" "-DoutputDirectory=$dir/lib" dependency:copy-dependencies >&2 || exit 3
 # The two warnings that are off concern the libraries' jars.
-javac --release 17 -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/lib/*" -d "$dir/classes" \
+javac --release 25 -Xlint:all,-path,-classfile -Werror -proc:none -cp "$dir/lib/*" -d "$dir/classes" \
     "$here"/src/*.java "$here/../../batcher/Batcher.java"
 
 printf '#!/usr/bin/env bash\nexec java -cp %q Server\n' "$dir/classes:$dir/lib/*" >"$dir/shop"

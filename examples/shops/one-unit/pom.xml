@@ -4,7 +4,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <!-- This is the last version for Java 8, which many shops still run. ../recipes uses Spring Boot 3. -->
+    <!-- This is the last version for Java 8, which many shops still run. ../recipes uses Spring Boot 4. -->
     <version>2.7.18</version>
     <relativePath/>
   </parent>

@@ -3,5 +3,5 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 shop=target/shops/java
-javac --release 17 -Xlint:all,-path,-classfile -Werror -proc:none -cp "$shop/classes:$shop/lib/*" -d "$shop/tests" \
+javac --release 25 -Xlint:all,-path,-classfile -Werror -proc:none -cp "$shop/classes:$shop/lib/*" -d "$shop/tests" \
     tests/service/java_shop/*.java

@@ -37,7 +37,7 @@ class Outbox {
     try {
       CorrelationData receipt = new CorrelationData();
       rabbit.convertAndSend("", Application.ORDERS, reservation, receipt);
-      boolean isConfirmed = receipt.getFuture().orTimeout(CONFIRM_WAIT_MS, TimeUnit.MILLISECONDS).join().isAck();
+      boolean isConfirmed = receipt.getFuture().orTimeout(CONFIRM_WAIT_MS, TimeUnit.MILLISECONDS).join().ack();
       if (isConfirmed && receipt.getReturned() == null) {
         redis.opsForZSet().remove(KEY, reservation);
       }
