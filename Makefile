@@ -179,7 +179,7 @@ results-incidents: servers-for-incident release
 
 browser:
 	@bash scripts/deps.sh --browser
-	npm install --silent --no-save --prefer-offline --prefix target/browser playwright-core@1.64.1 axe-core@4.14.1
+	npm install --silent --no-save --prefer-offline --prefix target/browser playwright-core@1.66.1 axe-core@4.14.2
 
 BROWSER_TESTS := node --test-reporter=spec tests/browser/all.mjs
 test-browser: deps browser
@@ -271,7 +271,8 @@ test-topologies:
 	CARGO=$(CARGO) bash scripts/topologies.sh $(ARGS)
 
 test-install:
-	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler) bash scripts/deps.sh --servers
+	@EXTRA_PACKAGES=$$(command -v protoc >/dev/null || echo protobuf-compiler; [ -d /usr/include/google/protobuf ] || echo libprotobuf-dev) \
+		bash scripts/deps.sh --servers
 	CARGO=$(CARGO) bash tests/install.sh $(ARGS)
 
 test-dist: dist
@@ -294,13 +295,13 @@ MYPY := PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports
 lint-python:
 	@[ -x target/ruff/bin/ruff ] || $(PIP_INSTALL) target/ruff 'ruff==0.17.*'
 	@[ -d target/mypy/mypy ] || $(PIP_INSTALL) target/mypy 'mypy==2.5.*'
-	target/ruff/bin/ruff check --no-cache --exclude packages examples/adapters examples/shops tests
+	target/ruff/bin/ruff check --no-cache --target-version py315 --exclude packages examples/adapters examples/shops tests
 	$(MYPY) examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py
 	for shop in examples/shops/*/; do set -- $$shop*.py; [ ! -e $$1 ] || $(MYPY) "$$@" || exit; done
 
 JS_TOOLS := target/eslint/node_modules/.bin
 lint-js:
-	@[ -x $(JS_TOOLS)/eslint ] || $(NPM_INSTALL) target/eslint eslint@9 @eslint/js@9 globals@14 typescript@5
+	@[ -x $(JS_TOOLS)/eslint ] || $(NPM_INSTALL) target/eslint eslint@10 @eslint/js@10 globals@17 typescript@7
 	@npm install --silent --no-package-lock --prefer-offline --prefix examples/adapters
 	$(JS_TOOLS)/eslint --config .ci/eslint.config.cjs src tests/browser examples/k6 examples/adapters examples/shops
 	$(JS_TOOLS)/tsc --project .ci

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 90
     # The tests use Debian's servers, and the runner's own MySQL would conflict with MariaDB.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Some tests create namespaces and mount file systems in them, which AppArmor's default profile denies.
       options: >-
         --init --cap-add SYS_PTRACE --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
@@ -30,11 +30,21 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
+      # actions/setup-python has no builds for Debian. uv takes the version from .python-version.
+      - uses: astral-sh/setup-uv@v7
+      - run: uv venv --seed /opt/python && echo /opt/python/bin >>"$GITHUB_PATH"
       # Without Go and Maven, the linters would skip the examples in those languages.
       - uses: actions/setup-go@v5
         with:
           go-version-file: examples/adapters/go/go.mod
           cache: false
-      - run: .ci/prepare default-jdk-headless maven
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
+      - run: .ci/prepare
       - run: .ci/run

@@ -132,14 +132,15 @@ function tabs(id, initial, signal) {
   const path = `v1/activities/${id}`;
   const bar = h("div", { class: "tabs" });
   const panel = h("div");
-  /** @type {Map<string, (signal: AbortSignal) => Content>} */
-  const views = new Map([
+  /** @type {[string, (signal: AbortSignal) => Content][]} */
+  const named = [
     ["results", (shown) => liveResults(id, shown)],
     ["orders", () => orderTable(`${path}/orders`)],
     ["ledger", () => ledger(path)],
     ["reconciliation", () => reconciliation(path)],
     ["settings", () => settings(path)],
-  ]);
+  ];
+  const views = new Map(named);
   let current = views.has(initial) ? initial : "results";
   let showing = new AbortController();
   signal.addEventListener("abort", () => showing.abort());
