@@ -1,6 +1,7 @@
 //! The lab starts, restarts and cleans up its servers without affecting anything else.
 
 mod access;
+mod clock;
 
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::{Ipv4Addr, TcpListener};
