@@ -20,7 +20,9 @@ fn compile_library(source: &str, library: &Path) -> Result<(), Box<dyn Error>> {
         return Ok(fs::write(library, "")?);
     }
 
+    // This is C23. Releases are built on Debian 12 for its older C library, and its GCC has only this name.
     let mut compiler = cc::Build::new()
+        .std("gnu2x")
         .opt_level(2)
         .try_get_compiler()?
         .to_command();
