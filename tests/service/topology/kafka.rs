@@ -49,15 +49,10 @@ impl Broker {
     }
 
     async fn tool(&self, class: &str, arguments: &str) -> String {
-        let class = format!("org.apache.kafka.tools.{class}");
-        self.java(&class, arguments).await
-    }
-
-    async fn java(&self, class: &str, arguments: &str) -> String {
         // The lab's limit for a command is too short for a JVM on a busy machine.
         let command = format!(
-            "timeout 180 java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" {class} \
-             --bootstrap-server $IP:9092 {arguments}"
+            "timeout 180 java -XX:TieredStopAtLevel=1 -cp \"$KAFKA_LIBS/*\" \
+             org.apache.kafka.tools.{class} --bootstrap-server $IP:9092 {arguments}"
         );
         let mut bash = tokio::process::Command::new("bash");
         bash.args(["-c", &command])
@@ -212,7 +207,7 @@ async fn kafka_works_with_tls_and_sasl_and_reports_a_missing_permission() {
         "--alter --entity-type users --entity-name shop \
          --add-config 'SCRAM-SHA-256=[password={PASSWORD}]'"
     );
-    broker.java("kafka.admin.ConfigCommand", &scram_256).await;
+    broker.tool("ConfigCommand", &scram_256).await;
     write_certificates(&broker.node);
     let secure = r#"cat server.key server.pem >keystore.pem; cat >extra <<END
 listeners=PLAINTEXT://$IP:9092,CONTROLLER://$IP:9093,SASL_SSL://$IP:9094

@@ -183,7 +183,7 @@ async fn a_quota_slows_delivery_and_causes_no_duplicates() {
     broker.create_topic(TOPIC).await;
     let quota = "--alter --entity-type clients --entity-name flashlock \
                  --add-config producer_byte_rate=20000";
-    broker.java("kafka.admin.ConfigCommand", quota).await;
+    broker.tool("ConfigCommand", quota).await;
     let mut sale = Sale::open().await;
     sale.buy(1000).await;
 
