@@ -10,7 +10,7 @@ dir=$PWD/target/clients/$1
 build_java() {
   mvn --quiet --batch-mode --file "$here/java" "-DoutputDirectory=$dir/lib" dependency:copy-dependencies
   mvn --quiet --batch-mode --file "$here/java" "-DoutputDirectory=$dir" -Dmdep.stripVersion \
-    -Dartifact=org.openapitools:openapi-generator-cli:7.29.0 dependency:copy
+    -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 dependency:copy
   # With the last property, a later version's new enum values do not break the client.
   java -jar "$dir/openapi-generator-cli.jar" generate --input-spec "$document" --output "$dir/generated" \
     --generator-name java --library native --additional-properties useJakartaEe=true,enumUnknownDefaultCase=true \
