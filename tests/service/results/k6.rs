@@ -1,10 +1,16 @@
 //! Checks the results of two processes against k6, a load generator that we did not write.
+//!
+//! k6 also measures the time for which it or a service waits for a core, which the service cannot see.
+//! The load is therefore light, and a distant Redis makes the purchases slow enough to compare.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 
+use flashlock_lab::Lab;
+use flashlock_lab::distance::Distance;
 use flashlock_lab::server::mysql::MYSQL;
 use flashlock_lab::server::postgres::POSTGRES;
+use flashlock_lab::server::redis::REDIS;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -12,8 +18,9 @@ use super::results_with;
 use crate::service::java_shop::Database;
 use crate::service::shop::{DATABASES, Shop, text};
 
-/// How much longer a median may be for the client, which also waits for its own threads and sockets.
-const MEDIAN_GAP_MAX_MS: f64 = 5.0;
+/// How much longer a purchase may take for the client, which also waits for its own threads and sockets.
+const GAP_MAX_MS: f64 = 5.0;
+const REDIS_ROUND_TRIP_MS: f64 = 20.0;
 
 /// One purchase, as k6 saw it.
 struct Sample {
@@ -34,7 +41,7 @@ async fn run_k6(shop: &Shop, activity: &str) -> Vec<Sample> {
         ])
         .arg(format!("--out=json={}", samples.path().display()))
         .arg("examples/k6/sale.js")
-        .envs([("RATE", "200"), ("SECONDS", "5"), ("ACTIVITY", activity)])
+        .envs([("RATE", "50"), ("SECONDS", "10"), ("ACTIVITY", activity)])
         .env("TARGET", targets.join(","))
         .output()
         .await
@@ -53,8 +60,8 @@ async fn run_k6(shop: &Shop, activity: &str) -> Vec<Sample> {
 }
 
 async fn assert_agrees_with_k6(shop: &Shop, database: &str) {
-    let limit = json!({"rate_limits": {"per_sku": {"rate_per_s": 60, "burst": 20}}});
-    let activity = &shop.create("redis-set-nx", &[("tea", 400)], limit).await;
+    let limit = json!({"rate_limits": {"per_sku": {"rate_per_s": 15, "burst": 5}}});
+    let activity = &shop.create("redis-set-nx", &[("tea", 200)], limit).await;
     let samples = run_k6(shop, activity).await;
     let results = results_with(shop, activity, samples.len()).await;
 
@@ -76,21 +83,22 @@ async fn assert_agrees_with_k6(shop: &Shop, database: &str) {
             .all(|status| sent.contains_key(status))
     );
     assert_eq!(results["processes"], 2, "{database}");
+    let winners_ms = results["latency_ms"]["winners"]["p50"].as_f64().unwrap();
+    assert!(winners_ms > REDIS_ROUND_TRIP_MS, "{database}: {winners_ms}");
 
     for (group, statuses) in [("winners", 201..203), ("losers", 400..600)] {
         let of_group = samples.iter().filter(|it| statuses.contains(&it.status));
         let mut client_ms = Vec::from_iter(of_group.map(|sample| sample.duration_ms));
         client_ms.sort_by(f64::total_cmp);
-        for (name, percent) in [("p50", 50), ("p99", 99), ("max", 100)] {
-            let client = client_ms[(client_ms.len() * percent).div_ceil(100) - 1];
+        let percentile = |percent: usize| client_ms[(client_ms.len() * percent).div_ceil(100) - 1];
+        // One stall of k6 can raise its slowest samples, so the tail's lower bound is its p95.
+        for (name, lower, upper) in [("p50", 50, 50), ("p99", 95, 99), ("max", 95, 100)] {
+            let client = percentile(upper);
             let service = results["latency_ms"][group][name].as_f64().unwrap();
             let case = format!("{database} {group} {name}: {service} ms, and {client} ms for k6");
             println!("{case}");
             assert!(service <= client * 1.01, "{case}");
-            assert!(
-                percent > 50 || client - service < MEDIAN_GAP_MAX_MS,
-                "{case}"
-            );
+            assert!(percentile(lower) - service < GAP_MAX_MS, "{case}");
         }
     }
 }
@@ -101,11 +109,21 @@ mod alone {
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs k6 and MySQL"]
     async fn the_counts_equal_those_of_k6_and_the_percentiles_fit() {
+        let lab = Lab::of_process();
+        let redis = lab.start(&REDIS, &[]).await.unwrap();
+        let proxy = lab.address().unwrap();
+        let distance = Distance::default();
+        distance.set_round_trip(REDIS_ROUND_TRIP_MS);
+        distance.lead(proxy, redis[0].ip, REDIS.port).unwrap();
+        let mut servers = vec![(REDIS.option, format!("redis://{proxy}"))];
+
         for database in DATABASES {
-            assert_agrees_with_k6(&Shop::open(database, 2, "").await, database).await;
+            let shop = Shop::open_on(database, 2, "", &servers).await;
+            assert_agrees_with_k6(&shop, database).await;
         }
         let mysql = Database::start(&MYSQL).await;
-        let shop = Shop::open_on("", 2, "", &[(POSTGRES.option, mysql.url.clone())]).await;
+        servers.push((POSTGRES.option, mysql.url.clone()));
+        let shop = Shop::open_on("", 2, "", &servers).await;
         assert_agrees_with_k6(&shop, "mysql").await;
     }
 }
