@@ -12,7 +12,8 @@ use flashlock_lab::server::redis::REDIS;
 use flashlock_trial::definition::{Deduction, Design, Front};
 use futures::future::join_all;
 use serde_json::json;
-use sqlx::Connection;
+use sqlx::any::AnyPoolOptions;
+use sqlx::{AnyPool, Connection};
 use tokio::time::{sleep, timeout};
 
 use super::java_shop::{Database, JavaShop};
@@ -72,10 +73,10 @@ async fn freeze_while_waiting(
 }
 
 /// Returns the ids of MySQL's other sessions on the shop's database.
-async fn sessions(database: &Database) -> Vec<i64> {
+async fn sessions(observer: &AnyPool) -> Vec<i64> {
     let ids = "SELECT CAST(id AS SIGNED) FROM information_schema.processlist
         WHERE db = 'shop' AND id <> CONNECTION_ID() ORDER BY id";
-    database.numbers(ids).await
+    sqlx::query_scalar(ids).fetch_all(observer).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,16 +104,19 @@ async fn the_java_shop_opens_a_sale_after_an_idle_minute_on_the_same_connections
     let database = Database::with_java_schema(&MYSQL).await;
     let shop = JavaShop::start(&database, &["update-last"], &[]).await;
     let product = shop.create_product(0, 100).await;
+    // With a connection per query, MySQL could still list the previous one.
+    let single = AnyPoolOptions::new().max_connections(1);
+    let observer = single.connect(&database.url).await.unwrap();
     eventually("the pool is full", async || {
-        sessions(&database).await.len() == 32
+        sessions(&observer).await.len() == 32
     })
     .await;
-    let before = sessions(&database).await;
+    let before = sessions(&observer).await;
 
     sleep(IDLE_TIME).await;
     let click = async |user| shop.click(0, product, user).await.status;
     assert_eq!(join_all((0..64).map(click)).await, [201; 64]);
-    assert_eq!(sessions(&database).await, before);
+    assert_eq!(sessions(&observer).await, before);
 }
 
 async fn assert_the_twin_resumes(kind: &'static ServerKind, designs: &[Design]) {
