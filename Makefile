@@ -4,7 +4,7 @@
 CARGO ?= cargo
 ARGS ?=
 # The commit of the last release.
-RELEASED ?= 095bfcc
+RELEASED ?= 308c4f6
 # The run directories behind docs/results.
 COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql

@@ -17,9 +17,10 @@ pub const RELEASE_2AE70DC: Fixture = Fixture { release: "2ae70dc" };
 pub const RELEASE_A672D4F: Fixture = Fixture { release: "a672d4f" };
 pub const RELEASE_2A7F1A9: Fixture = Fixture { release: "2a7f1a9" };
 pub const RELEASE_095BFCC: Fixture = Fixture { release: "095bfcc" };
+pub const RELEASE_308C4F6: Fixture = Fixture { release: "308c4f6" };
 
 /// The release whose interfaces this version must keep.
-pub const LAST_RELEASE: Fixture = RELEASE_095BFCC;
+pub const LAST_RELEASE: Fixture = RELEASE_308C4F6;
 
 /// The fixtures of one release, named by its commit.
 #[derive(Debug, Clone, Copy)]

@@ -299,9 +299,9 @@ async fn upgrade_under_load(database: &str) {
             .assert_exact_books(sale, AMPLE_STOCK, confirmed)
             .await;
 
-        // The release has recorded none of its purchases, but their orders count.
+        // Both versions have written to the same record.
         let results = results(&deployment.shop, APIS[0], sale).await;
-        assert_eq!(results["record"], "partial", "{results}");
+        assert_eq!(results["record"], "full", "{results}");
         assert_eq!(results["speed"]["orders"], confirmed.len(), "{results}");
     }
     // The stock audit would repair a lost update, and so hide it from the checks above.

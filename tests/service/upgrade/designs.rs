@@ -11,7 +11,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Sale, sell_out};
-use crate::service::fixture::{Fixture, RELEASE_1BC9CDD, RELEASE_850AB16, RELEASE_A54A5AB};
+use crate::service::fixture::{
+    Fixture, RELEASE_1BC9CDD, RELEASE_308C4F6, RELEASE_850AB16, RELEASE_A54A5AB,
+};
 use crate::service::operations::{balance, refund};
 use crate::service::shop::{DATABASES, Shop};
 
@@ -82,6 +84,14 @@ async fn a_sale_of_850ab16_reads_as_before_and_finishes_with_exact_books() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_of_1bc9cdd_reads_as_before_and_finishes_with_exact_books() {
     assert_sale_continues(RELEASE_1BC9CDD).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_of_308c4f6_has_its_results_and_finishes_with_exact_books() {
+    let responses: Value = RELEASE_308C4F6.json("postgres.responses.json");
+    let results = &responses[format!("/v1/activities/{LAYERED}/results")];
+    assert_eq!(results["latency_ms"]["losers"]["count"], 1);
+    assert_sale_continues(RELEASE_308C4F6).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

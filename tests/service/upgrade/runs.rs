@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::assert_includes;
 use crate::service::fixture::{
     Fixture, RELEASE_1BC9CDD, RELEASE_2A7F1A9, RELEASE_2AE70DC, RELEASE_095BFCC, RELEASE_222D87D,
-    RELEASE_850AB16, RELEASE_2451D25, RELEASE_A54A5AB, RELEASE_A672D4F,
+    RELEASE_308C4F6, RELEASE_850AB16, RELEASE_2451D25, RELEASE_A54A5AB, RELEASE_A672D4F,
 };
 
 /// A working directory with copies of stored runs, because `report` writes into a run.
@@ -246,6 +246,16 @@ fn a_comparison_of_095bfcc_gives_the_recorded_library_latency_and_crash() {
 }
 
 #[test]
+fn a_comparison_of_308c4f6_gives_the_recorded_failovers() {
+    let workspace = Workspace::with(RELEASE_308C4F6, &["run"]);
+    let recorded: Value = RELEASE_308C4F6.json("report.json");
+    assert_eq!(recorded["schema"], 3);
+    assert!(recorded["failovers"][1]["figures"]["outage_max_ms"].is_object());
+    assert_includes(&workspace.report("run", 0), &recorded, "report");
+    assert_recorded_violations(RELEASE_308C4F6, &workspace);
+}
+
+#[test]
 fn the_histories_of_1bc9cdd_give_the_recorded_results() {
     assert_recorded_findings(RELEASE_1BC9CDD);
 }
@@ -419,6 +429,7 @@ fn stored_runs_keep_their_exit_codes() {
     assert_recorded_exit_codes(RELEASE_A672D4F, &["run"]);
     assert_recorded_exit_codes(RELEASE_2A7F1A9, &["run"]);
     assert_recorded_exit_codes(RELEASE_095BFCC, &["run"]);
+    assert_recorded_exit_codes(RELEASE_308C4F6, &["run"]);
 }
 
 fn assert_recorded_exit_codes(release: Fixture, runs: &[&str]) {
