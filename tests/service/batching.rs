@@ -22,7 +22,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::fault::start_victim;
-use super::shop::{Answer, DATABASES, Shop, eventually, final_answer};
+use super::shop::{Answer, DATABASES, Shop, eventually, final_answer, until_injected};
 
 const CONDITIONAL: &str = "db-conditional-update";
 const LOCK_WAITS: &str = "SELECT COUNT(*) FROM pg_stat_activity \
@@ -353,7 +353,7 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
         Change::Close(&unpaid, CloseReason::User),
     ];
 
-    for (n, change) in changes.iter().enumerate() {
+    let attempt = async |n: usize, change: &Change<'_>| {
         let before = token().await;
         let store = Store::open(Connector::new(&shop.database_url()).unwrap(), 1)
             .await
@@ -386,7 +386,10 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
         assert_eq!(token().await, before + 1);
 
         postgres[0].restart().await.unwrap();
-        assert_eq!(token().await, before, "the claim is lost");
+        // Any other write, such as that of the sale's results, takes the claim to the disk with it.
+        if token().await != before {
+            return None;
+        }
         assert_eq!(
             shop.buy(0, activity, &format!("rival{n}"), "1", "tea")
                 .await
@@ -396,7 +399,13 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
         assert_eq!(token().await, before + 1, "the token is issued again");
 
         connection.commit().await.unwrap_err();
-        let result = holder.await;
+        Some(holder.await)
+    };
+    for (n, change) in changes.iter().enumerate() {
+        let result = until_injected("the crash loses the claim", async || {
+            attempt(n, change).await
+        })
+        .await;
         assert!(matches!(result, Err(Refusal::Conflict)), "{result:?}");
     }
     assert_eq!(shop.check_books(activity).await, [6]);

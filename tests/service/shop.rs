@@ -509,3 +509,14 @@ pub async fn lock_waits(connection: &mut AnyConnection) -> usize {
     let (_last_deadlock, current) = status.split_once("\nTRANSACTIONS\n").unwrap();
     current.matches("\nLOCK WAIT ").count()
 }
+
+/// Repeats `attempt` until its fault has happened, which it shows by returning a value.
+pub async fn until_injected<T>(fault: &str, attempt: impl AsyncFn() -> Option<T>) -> T {
+    for _ in 0..10 {
+        if let Some(outcome) = attempt().await {
+            return outcome;
+        }
+        println!("injecting again: {fault}");
+    }
+    panic!("the fault never happened: {fault}");
+}
