@@ -428,6 +428,7 @@ mod tests {
         let strict = parse("database = 'mysql'\nstock = 10000\nservers = ['redis']");
         for typed in [
             "database = 'MySQL'\nstock = '10000'\nservers = ['mysql', 'redis']",
+            "\u{feff}database\u{a0}=\u{3000}'mysql'\nstock = '10\u{202f}000'\u{a0}\nservers = ['redis']",
             "stock = '10,000'\nservers = ['MySQL', 'Redis']",
             "database = 'mysql'\nstock = 1e4\nservers = 'PostgreSQL, redis'\nfairness = 'no'",
         ] {

@@ -285,7 +285,13 @@ impl Source<'_> {
     /// Omits the parser's excerpt of the line, which may contain a password.
     fn explain(self, error: &toml::de::Error) -> Mistake {
         let message = error.message().trim();
-        let hint = if message.ends_with("expected a sequence") {
+        let line = error.span().map(|span| self.line_at(span.start));
+        let text = line.and_then(|line| self.0.lines().nth(line - 1));
+        let has_other_space =
+            text.is_some_and(|text| text.contains(|it: char| it.is_whitespace() && !it.is_ascii()));
+        let hint = if has_other_space {
+            ". The line has a no-break or full-width space, which TOML allows only within quotes"
+        } else if message.ends_with("expected a sequence") {
             ". Start each step with a line in double brackets, such as [[purchase]] or [[actions.refund]]"
         } else if message.starts_with("unknown field") {
             ". Keys such as `start` belong above the first line in brackets"
@@ -293,7 +299,7 @@ impl Source<'_> {
             ""
         };
         Mistake {
-            line: error.span().map(|span| self.line_at(span.start)),
+            line,
             message: format!("{message}{hint}"),
         }
     }

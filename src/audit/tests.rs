@@ -475,6 +475,10 @@ fn the_example_file_is_valid_with_all_of_its_options() {
             purchase_steps
         );
     }
+
+    std::fs::write(&path, EXAMPLE.replace("\nstart =", "\nstart\u{a0}=")).unwrap();
+    let error = ShopFile::read(&path).err().unwrap();
+    assert!(error.contains("no-break"), "{error}");
 }
 
 /// Replay files of 1bc9cdd name this experiment for such shops.

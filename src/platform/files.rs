@@ -47,3 +47,9 @@ pub(crate) fn open_regular(path: &Path) -> io::Result<File> {
 pub fn file_error(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
+
+/// Returns the text of a file without the white space around it, and without the byte order mark that
+/// Windows editors add.
+pub fn trim_text(contents: &str) -> &str {
+    contents.trim_start_matches('\u{feff}').trim()
+}

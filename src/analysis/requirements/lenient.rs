@@ -14,6 +14,8 @@ const DATABASES: [&str; 4] = ["postgres", "mysql", "mariadb", "sqlite"];
 
 /// Returns the fields of a file in the form that deserialization expects.
 pub(super) fn fields(source: &str) -> Result<Table, String> {
+    // Text that is copied from a web page or typed with an input method has other spaces than TOML allows.
+    let source = &source.replace(|it: char| it.is_whitespace() && !it.is_ascii(), " ");
     let written: BTreeMap<String, Spanned<Value>> =
         toml::from_str(source).map_err(|error| error.to_string())?;
     let mut fields = Table::new();

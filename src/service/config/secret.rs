@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Parser};
+use flashlock_platform::files::trim_text;
 
 use super::empty::ignore_empty_variables;
 
@@ -118,7 +119,7 @@ fn use_file_contents(mut command: Command, given: &ArgMatches) -> Command {
 
 fn read_secret(path: &str) -> Result<String, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
-    match text.trim() {
+    match trim_text(&text) {
         "" => Err("the file is empty".to_string()),
         secret => Ok(secret.to_string()),
     }

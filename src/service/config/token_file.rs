@@ -4,9 +4,12 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use flashlock_platform::files::trim_text;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use rustix::process::geteuid;
@@ -18,6 +21,8 @@ use super::validate::is_valid_token;
 const FILE_NAME: &str = "flashlock.token";
 const OWNER_ONLY: u32 = 0o600;
 const GROUP_AND_OTHERS: u32 = 0o077;
+/// A process that has just created the file gets this long to write its token.
+const WRITE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 enum TokenFileError {
@@ -57,12 +62,15 @@ impl Config {
 }
 
 fn read_or_create(path: &Path) -> Result<String, TokenFileError> {
-    match read(path) {
-        Err(TokenFileError::Read(error)) if error.kind() == ErrorKind::NotFound => {
-            create(path).map_err(TokenFileError::Create)?;
-            read(path)
+    create(path).map_err(TokenFileError::Create)?;
+    let started = Instant::now();
+    loop {
+        match read(path) {
+            Err(TokenFileError::NoToken) if started.elapsed() < WRITE_TIME => {
+                thread::sleep(Duration::from_millis(10));
+            }
+            result => return result,
         }
-        result => result,
     }
 }
 
@@ -87,40 +95,35 @@ fn read(path: &Path) -> Result<String, TokenFileError> {
     }
 
     let contents = io::read_to_string(file)?;
-    let token = contents.trim();
+    let token = trim_text(&contents);
     if !is_valid_token(token) {
         return Err(TokenFileError::NoToken);
     }
     Ok(token.to_string())
 }
 
-/// Writes a new token under a temporary name and links it into place. A link never replaces a file,
-/// so processes that start concurrently all read the complete token of the first.
+/// Creates the file with a new token, unless it exists.
 fn create(path: &Path) -> io::Result<()> {
-    let token = BASE64_URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
-    let temporary = path.with_added_extension(format!("{:016x}", rand::random::<u64>()));
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(OWNER_ONLY)
-        .open(&temporary)?;
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(OWNER_ONLY);
+    let mut file = match options.open(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),
+        file => file?,
+    };
 
-    // The prefix keeps a command line from taking a token that starts with `-` for an option.
-    let linked = writeln!(file, "flashlock-{token}")
-        .and_then(|()| file.sync_all())
-        .and_then(|()| fs::hard_link(&temporary, path));
-    fs::remove_file(&temporary)?;
-    match linked {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        result => result,
-    }
+    // The prefix keeps a command line from taking a token that starts with `-` for an option. A single
+    // write keeps other processes from reading a part of it.
+    let token = BASE64_URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
+    let written = file.write_all(format!("flashlock-{token}\n").as_bytes());
+    written.and_then(|()| file.sync_all()).inspect_err(|_| {
+        let _reported_when_read = fs::remove_file(path);
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
     use std::sync::Barrier;
-    use std::thread;
 
     use super::*;
 

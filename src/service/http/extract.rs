@@ -31,6 +31,8 @@ impl<T: DeserializeOwned> Body<T> {
     /// Checks the media type and decodes the body, for the router and for the shortcut.
     pub(super) fn parse(headers: &HeaderMap, body: &[u8]) -> Result<T, Refusal> {
         require_json(headers)?;
+        // RFC 8259 lets a parser ignore a byte order mark, which files from Windows often have.
+        let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         let input: Input<'_> = serde_json::from_slice(body)
             .map_err(|error| Refusal::invalid(format!("the body is not valid JSON: {error}")))?;
         T::deserialize(&input).map_err(InputError::in_body)

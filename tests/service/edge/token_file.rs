@@ -103,3 +103,29 @@ async fn beyond_loopback_the_api_needs_a_configured_token() {
         }
     }
 }
+
+/// Some volumes, such as those of Azure Files and of virtual machines, have no hard links.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_token_is_generated_on_a_volume_without_hard_links() {
+    let without_links = "echo '#include <errno.h>
+        int link() { errno = EPERM; return -1; }
+        int linkat() { errno = EPERM; return -1; }' | cc -shared -fPIC -x c -o links.so -
+        export LD_PRELOAD=$PWD/links.so
+        if ln links.so linked 2>/dev/null; then exit 1; fi";
+    let service = Service::start(&format!("{WITH_TOKENS}; {without_links}"), &[]).await;
+    let token = fs::read_to_string(service.dir.path().join(FILE)).unwrap();
+    assert_eq!(status(&service, token.trim()).await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_byte_order_mark_is_no_part_of_a_secret() {
+    let write = r"umask 077; printf '\xef\xbb\xbfsecret\r\n' | tee flashlock.token >token
+        printf '\xef\xbb\xbfsqlite:sale.db\r\n' >url";
+    for options in [
+        &[][..],
+        &["--operator-token-file=token", "--database-url-file=url"],
+    ] {
+        let service = Service::start(&format!("{WITH_TOKENS}; {write}"), options).await;
+        assert_eq!(status(&service, "secret").await, 200, "{options:?}");
+    }
+}

@@ -113,6 +113,7 @@ scenario-clock_step_minority = Four of five nodes still hold the lock.
 scenario-clock_step_service = The service times leases with a monotonic clock.
 
 scenario-db_failover = Confirmed orders are lost and their units are sold again, with any strategy.
+scenario-db_failover_paused = The sale pauses, and is resumed with the lost purchases sent again.
 scenario-db_failover_sync = No order is confirmed before the standby has it.
 scenario-db_restart = The interrupted transaction rolls back.
 scenario-db_restart-none-write-redis-lua = Redis keeps the reservation until the order is written.
@@ -308,6 +309,7 @@ fault-clock_step_minority = One node's clock jumps
 fault-clock_step_service = Service clock jumps
 fault-constant_token = Seeded bug (constant token), paused
 fault-db_failover = Asynchronous standby is promoted
+fault-db_failover_paused = Asynchronous standby is promoted, and the sale pauses
 fault-db_failover_sync = Synchronous standby is promoted
 fault-db_restart = Database restarts
 fault-db_slow = Database slows down

@@ -113,6 +113,7 @@ scenario-clock_step_minority = 五个节点中仍有四个保留该锁。
 scenario-clock_step_service = 服务使用单调时钟计算租约。
 
 scenario-db_failover = 已确认的订单丢失，其库存被再次售出；任何策略都是如此。
+scenario-db_failover_paused = 活动自动暂停；恢复后重新提交丢失的购买请求。
 scenario-db_failover_sync = 备库收到订单之前，不会向买家确认。
 scenario-db_restart = 被中断的事务已回滚。
 scenario-db_restart-none-write-redis-lua = Redis 保留预扣，直到订单落库。
@@ -308,6 +309,7 @@ fault-clock_step_minority = 单个节点时钟跳变
 fault-clock_step_service = 服务时钟跳变
 fault-constant_token = 植入缺陷：令牌不变
 fault-db_failover = 异步备库被提升
+fault-db_failover_paused = 异步备库被提升，活动自动暂停
 fault-db_failover_sync = 同步备库被提升
 fault-db_restart = 数据库重启
 fault-db_slow = 数据库变慢
