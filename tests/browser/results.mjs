@@ -146,8 +146,8 @@ test("sales that are selected in the list appear side by side, and as CSV", asyn
     assert.deepEqual(
       sales.map((sale) => [sale.Name, sale["Activity ID"], sale["Purchases: Sold out (409)"]]),
       [
-        [name, first, "4"],
-        ["'=1+1", second, "0"],
+        [`${name} · ${first.slice(-8)}`, first, "4"],
+        [`'=1+1 · ${second.slice(-8)}`, second, "0"],
       ],
     );
     assert.equal(sales[1]["Speed: Time to sell out (s)"], "");
@@ -158,7 +158,7 @@ test("sales that are selected in the list appear side by side, and as CSV", asyn
     await see(page, "不能当作基准测试");
     assert.deepEqual(await row(page, "下单成功（201）"), ["10", "3"]);
     await audit(page, "comparison-zh");
-    assert.equal((await downloadCsv(page, "下载 CSV"))[0].名称, name);
+    assert.equal((await downloadCsv(page, "下载 CSV"))[0].名称, `${name} · ${first.slice(-8)}`);
     await follow(page, "重新选择");
     await see(page, "已选 2 个");
     await press(page, "清空");
@@ -168,7 +168,7 @@ test("sales that are selected in the list appear side by side, and as CSV", asyn
 
 test("a comparison has a limit, keeps names as text, and survives a missing sale", async (t) => {
   const service = await serve(t);
-  const names = ["+1", "-2", "@SUM(A1)", "＝1", "11-11", "x".repeat(100), "seventh"];
+  const names = ["+1", "-2", "@SUM(A1)", "＝1", "March 2027", "x".repeat(100), "seventh"];
   const ids = [];
   for (const name of names) {
     ids.push(await service.createSale("tea", { name }));
@@ -180,7 +180,9 @@ test("a comparison has a limit, keeps names as text, and survives a missing sale
     await audit(page, "comparison-of-six");
     assert.deepEqual(
       (await downloadCsv(page, "Download CSV")).map((sale) => sale.Name),
-      ["'+1", "'-2", "'@SUM(A1)", "'＝1", "'11-11", names[5]],
+      ["'+1", "'-2", "'@SUM(A1)", "'＝1", "March 2027", names[5]].map(
+        (name, index) => `${name} · ${ids[index].slice(-8)}`,
+      ),
     );
     await follow(page, "Change selection");
     assert(await page.getByLabel("Compare seventh").isDisabled());

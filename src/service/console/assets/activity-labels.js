@@ -23,8 +23,23 @@ export function hasEnded({ phase }) {
 export function activityLink(activity) {
   return [
     h("a", { href: `#/activity/${activity.id}` }, h("strong", {}, activityName(activity))),
-    h("small", {}, `${strategyLabel(activity)} · ${activity.id.slice(-8)}`),
+    h("small", {}, `${strategyLabel(activity)} · ${shortId(activity)}`),
   ];
+}
+
+/**
+ * The id tells two sales with one name apart, and keeps a spreadsheet from reading a name as a date.
+ *
+ * @param {Activity} activity
+ * @param {string} name
+ */
+export function activityLabel(activity, name = activityName(activity)) {
+  return `${name} · ${shortId(activity)}`;
+}
+
+/** @param {Activity} activity */
+function shortId({ id }) {
+  return id.slice(-8);
 }
 
 /**

@@ -1,6 +1,6 @@
 // Selects the sales to compare. The selection outlasts a change of the list's filters or page.
 
-import { activityName } from "./activity-labels.js";
+import { activityLabel } from "./activity-labels.js";
 import { h } from "./dom.js";
 import { t } from "./text.js";
 import { button } from "./widgets.js";
@@ -41,7 +41,7 @@ export function comparisonCheckbox(activity, onChange) {
 
   return h("input", {
     type: "checkbox",
-    "aria-label": t("compare-sale", { name: activityName(activity) }),
+    "aria-label": t("compare-sale", { name: activityLabel(activity) }),
     checked: selected.has(id),
     disabled: !selected.has(id) && selected.size >= COMPARED_MAX,
     onclick,

@@ -1,6 +1,6 @@
 // Shows the results of several sales side by side. It ranks nothing, because their loads differ.
 
-import { activityLink, activityName } from "./activity-labels.js";
+import { activityLabel, activityLink } from "./activity-labels.js";
 import { isProblem } from "./api.js";
 import { COMPARED_MAX, comparedIds, selectForComparison } from "./comparison-picker.js";
 import { downloadCsv } from "./csv.js";
@@ -96,7 +96,9 @@ async function resultsIfKept(id) {
 /** @param {SaleResults[]} sales */
 function sideBySide(sales) {
   const names = sales.map(({ activity }) => h("th", { scope: "col" }, activityLink(activity)));
-  const labels = sales.map(({ activity }) => activity.name ?? activity.strategy);
+  const labels = sales.map(({ activity }) =>
+    activityLabel(activity, activity.name ?? activity.strategy),
+  );
   const sections = metricGroups(sales).map(({ title, metrics, needsRecord }, index) => {
     // The table is several screens long, so each later section labels its columns again.
     const heading = [
@@ -135,7 +137,7 @@ function rows(sales) {
   return [
     [t("name"), t("activity-id"), t("opens-at"), t("csv-read-at"), ...headings],
     ...sales.map((sale) => [
-      activityName(sale.activity),
+      activityLabel(sale.activity),
       sale.activity.id,
       sale.activity.opens_at,
       sale.read_at,

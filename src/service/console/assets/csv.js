@@ -6,8 +6,6 @@ import { h } from "./dom.js";
 const BYTE_ORDER_MARK = "\uFEFF";
 /** Chinese and Japanese editions of Excel also accept the full-width signs. */
 const FORMULA = /^\s*[=+\-@＝＋－＠]/;
-/** Text such as `007` or `11-11`, which a spreadsheet would convert to a number or a date. */
-const NUMERIC = /^\d[\d\s.,:/%eE+-]*$/;
 const DOWNLOAD_MS = 60_000;
 
 /** @typedef {string | number | undefined} Cell */
@@ -31,6 +29,6 @@ function encode(cell) {
   if (typeof cell !== "string") {
     return String(cell ?? "");
   }
-  const text = FORMULA.test(cell) || NUMERIC.test(cell) ? `'${cell}` : cell;
+  const text = FORMULA.test(cell) ? `'${cell}` : cell;
   return `"${text.replaceAll('"', '""')}"`;
 }
