@@ -10,6 +10,7 @@ mod contention;
 #[cfg(feature = "lock-etcd")]
 mod etcd;
 mod faults;
+mod replicas;
 mod restart;
 mod special;
 mod turns;

@@ -114,14 +114,21 @@ fn a_damaged_history_makes_a_pass_inconclusive_and_hides_no_defect() {
 }
 
 #[test]
+fn our_lock_is_not_lost_in_a_failover_to_a_stalled_replica() {
+    let options = "--backend redis-sentinel --only failover";
+    let run = verify(options, &[FLASHLOCK, "adapter"], 0);
+    assert_eq!(run.column("checks", "verdict"), ["pass", "pass"]);
+}
+
+#[test]
 fn a_limit_has_its_own_mark_and_is_no_passed_check() {
     let run = verify(
-        "--backend redis-sentinel --only failover",
-        &[FLASHLOCK, "adapter"],
+        "--backend redis-replica --only failover,contention",
+        &["python3", "tests/verify/unusual.py", "Hashed"],
         0,
     );
-    assert_eq!(run.column("checks", "verdict"), ["pass", "limit"]);
-    assert_eq!(run.junit(), "failover:skipped");
+    assert_eq!(run.column("checks", "verdict").last().unwrap(), "limit");
+    assert!(run.junit().ends_with("failover:skipped"), "{}", run.junit());
 
     let markdown = read(run.file("report.md"));
     for text in [&run.output, &markdown, &read(run.file("report.html"))] {

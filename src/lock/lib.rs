@@ -102,9 +102,9 @@
 //! - **Clock steps.** Redis and databases expire leases by the wall clock. Stepping it forward ends
 //!   leases early without notice, so slew server clocks instead. ZooKeeper and etcd use monotonic
 //!   clocks.
-//! - **Lost writes.** A lagging replica that is promoted may not know the current holder. The same
-//!   applies to a Redis server with `appendfsync everysec` that recovers from a power failure
-//!   within the lease.
+//! - **Lost writes.** A Redis grant waits for the replicas that are online, but one that was offline,
+//!   like an asynchronous replica of a database, may not know the current holder. The same applies to
+//!   a Redis server with `appendfsync everysec` that recovers from a power failure within the lease.
 //! - **Process pauses**, as described under [Leases](#leases). Time that the machine spends
 //!   suspended is only guaranteed to count against the lease on Linux.
 //!

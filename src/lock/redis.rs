@@ -21,12 +21,17 @@
 //! clients of a lock should use the same `ttl`. An acquisition that times out during this *restart
 //! delay* fails with [`Unknown`](super::AcquireError::Unknown) and states the remaining time.
 //!
-//! After a failover to a lagging replica, two clients can hold the same lock, so writes must
-//! be conditional. Tokens keep increasing across restarts and failovers, provided that the
+//! A lock is granted once every replica that is online has it (`WAIT`), or immediately if the master has
+//! none or lacks that command. A replica that hangs therefore blocks new grants until the master drops it.
+//! Renewals do not wait. A failover to a replica that was offline or has missed renewals can still give two
+//! clients the same lock, so writes must be conditional. Tokens keep increasing across restarts and failovers, provided that the
 //! servers' clocks are roughly synchronized.
 
 mod cluster;
 mod master;
+mod replica_state;
+mod replica_wait;
+mod replication;
 mod script;
 mod session;
 mod stale;
@@ -49,6 +54,8 @@ pub use self::cluster::RedisCluster;
 pub use self::master::Master;
 #[doc(hidden)]
 pub use self::master::{with_address, with_credentials};
+#[doc(hidden)]
+pub use self::replication::{Replication, lacks_wait};
 use self::script::{LOCK, RENEW, Script};
 pub(super) use self::session::NodeIdentity;
 use self::session::{CONNECT_TIMEOUT, RedisSession, Target};
@@ -70,7 +77,9 @@ pub struct Redis {
     channel_prefix: String,
     /// A random eight-character ID by which the scripts identify this client.
     process: String,
+    target: Arc<Target>,
     connection: Connection<Arc<RedisSession>>,
+    waits_for_replicas: bool,
     /// Held while a request is enqueued on the connection, so that requests keep their order.
     send_order: AsyncMutex<()>,
     /// RedLock only: the fast path is skipped until this time, so that `vote.lua` can give other
@@ -110,6 +119,14 @@ impl Redis {
         Self::node(master, prefix, timeout, None)
     }
 
+    /// Grants locks without waiting for the master's replicas. That saves a round trip and tolerates
+    /// a replica that hangs, but any failover can lose a lock that was just granted.
+    #[must_use]
+    pub fn without_replica_wait(mut self) -> Self {
+        self.waits_for_replicas = false;
+        self
+    }
+
     /// Creates a backend that, given an `identity`, is one of the nodes of a RedLock.
     pub(super) fn node(
         mut master: Master,
@@ -131,12 +148,16 @@ impl Redis {
             timeout,
             identity,
         });
-        let open = move |previous, closed| session::open(target.clone(), previous, closed);
+        let shared = Arc::clone(&target);
+        let open = move |previous, closed| session::open(shared.clone(), previous, closed);
 
         Self {
             prefix: prefix.to_string(),
             channel_prefix,
             process,
+            // The other nodes of a RedLock take the place of replicas.
+            waits_for_replicas: target.identity.is_none(),
+            target,
             connection: Connection::new(open),
             send_order: AsyncMutex::default(),
             yields_until: Mutex::new(Instant::now()),
@@ -210,6 +231,19 @@ impl Redis {
             Answer::Busy(Box::pin(wait_for_offer(pushes, claim.owner.clone(), delay)))
         };
         Ok(Exchange { released, answer })
+    }
+
+    /// Returns `answer`, but a grant only once the replicas have it.
+    async fn confirm(
+        &self,
+        session: &RedisSession,
+        claim: &Claim,
+        answer: Answer,
+    ) -> Result<Answer, CallError> {
+        if self.waits_for_replicas && matches!(answer, Answer::Granted) {
+            self.replicate(session, claim).await?;
+        }
+        Ok(answer)
     }
 
     /// Runs `script` on the lock's keys that have the suffixes `keys`.
@@ -313,13 +347,13 @@ impl Backend for Redis {
 
         let acquired = claim.refusals == 0 && self.acquire_uncontended(&session, claim).await?;
         if acquired && claim.token >= Some(TOKEN_MIN) {
-            return Ok(Answer::Granted);
+            return self.confirm(&session, claim, Answer::Granted).await;
         }
 
         match self.exchange(&session, None, claim, TURN_MIN).await {
             // The fast path has set the key. `Unanswered` makes the client release it.
             Err(error) if acquired => Err(CallError::unanswered(error)),
-            result => Ok(result?.answer),
+            result => self.confirm(&session, claim, result?.answer).await,
         }
     }
 
@@ -337,7 +371,9 @@ impl Backend for Redis {
         }
 
         match self.exchange(&session, Some(&from.owner), to, turn).await {
-            Ok(Exchange { released, answer }) => (Ok(released), Ok(answer)),
+            Ok(Exchange { released, answer }) => {
+                (Ok(released), self.confirm(&session, to, answer).await)
+            }
             Err(error) => failed_hand_over(error),
         }
     }

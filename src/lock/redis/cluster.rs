@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use redis::cluster_routing::Slot;
-use redis::{ConnectionInfo, ErrorKind, IntoConnectionInfo, RedisError};
+use redis::{ErrorKind, IntoConnectionInfo, RedisError};
 use tokio::time::{Instant, sleep};
 
-use super::{Redis, master::with_address, server_error};
+use super::{Master, Redis, master::with_address, server_error};
 use crate::LockName;
 use crate::backend::{Answer, Backend, CallError, Claim, HandedOver, TURN_MIN};
 use crate::connection::failed_hand_over;
@@ -25,6 +25,7 @@ const UNKNOWN_HOSTNAME: &str = "?";
 pub struct RedisCluster {
     prefix: String,
     timeout: Duration,
+    waits_for_replicas: bool,
     nodes: Mutex<Nodes>,
 }
 
@@ -37,8 +38,9 @@ struct Nodes {
 
 #[derive(Debug)]
 struct Node {
-    info: ConnectionInfo,
-    redis: Arc<Redis>,
+    master: Master,
+    /// `None` until the node is used.
+    redis: Option<Arc<Redis>>,
 }
 
 /// Evaluates `$call` on the node that owns the lock's slot. Follows redirects and skips unreachable
@@ -78,9 +80,11 @@ impl RedisCluster {
         timeout: Duration,
     ) -> Result<Self, RedisError> {
         let known = urls.iter().map(|url| {
-            let info = url.clone().into_connection_info()?;
-            let redis = Arc::new(Redis::new(info.clone(), prefix, timeout)?);
-            Ok(Node { info, redis })
+            let master = Master::new(url.clone())?;
+            Ok(Node {
+                master,
+                redis: None,
+            })
         });
         let known = known.collect::<Result<Vec<_>, RedisError>>()?;
         if known.is_empty() {
@@ -98,14 +102,31 @@ impl RedisCluster {
         Ok(Self {
             prefix: prefix.to_string(),
             timeout,
+            waits_for_replicas: true,
             nodes,
         })
     }
 
+    /// Grants locks without waiting for replicas, like [`Redis::without_replica_wait`].
+    #[must_use]
+    pub fn without_replica_wait(mut self) -> Self {
+        self.waits_for_replicas = false;
+        self
+    }
+
     fn node(&self, slot: Slot) -> (usize, Arc<Redis>) {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let index = nodes.slots.get(&slot).copied().unwrap_or_default();
-        (index, nodes.known[index].redis.clone())
+        (index, self.backend_of(&mut nodes.known[index]))
+    }
+
+    fn backend_of(&self, node: &mut Node) -> Arc<Redis> {
+        let redis = node.redis.get_or_insert_with(|| {
+            let mut redis = Redis::of(node.master.clone(), &self.prefix, self.timeout);
+            redis.waits_for_replicas = self.waits_for_replicas;
+            Arc::new(redis)
+        });
+        Arc::clone(redis)
     }
 
     /// Points `slot` at the redirect target, or else at the next node, and returns `true` to retry.
@@ -117,8 +138,7 @@ impl RedisCluster {
             return false;
         }
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        let redirect_target =
-            nodes.redirect_target(failed_index, error, &self.prefix, self.timeout);
+        let redirect_target = nodes.redirect_target(failed_index, error);
         let next = redirect_target.unwrap_or((failed_index + 1) % nodes.known.len());
         nodes.slots.insert(slot, next);
         true
@@ -128,16 +148,10 @@ impl RedisCluster {
 impl Nodes {
     /// Returns the index of the node to which the node `origin` has redirected a request, unless
     /// `error` names no other node. A new node is added with the credentials of `origin`.
-    fn redirect_target(
-        &mut self,
-        origin: usize,
-        error: &CallError,
-        prefix: &str,
-        timeout: Duration,
-    ) -> Option<usize> {
+    fn redirect_target(&mut self, origin: usize, error: &CallError) -> Option<usize> {
         let (address, _slot) = server_error(error)?.redirect_node()?;
         let (host, port) = address.rsplit_once(':')?;
-        let origin = &self.known[origin].info;
+        let origin = &self.known[origin].master.info;
         let info = with_address(origin, host.to_string(), port.parse().ok()?);
         if host == UNKNOWN_HOSTNAME || info.addr() == origin.addr() {
             return None;
@@ -146,15 +160,15 @@ impl Nodes {
         if let Some(index) = self
             .known
             .iter()
-            .position(|known| known.info.addr() == info.addr())
+            .position(|known| known.master.info.addr() == info.addr())
         {
             return Some(index);
         }
 
-        let node = Redis::new(info.clone(), prefix, timeout).ok()?;
+        let master = Master::new(info).ok()?;
         self.known.push(Node {
-            info,
-            redis: Arc::new(node),
+            master,
+            redis: None,
         });
         Some(self.known.len() - 1)
     }
@@ -193,8 +207,8 @@ impl Backend for RedisCluster {
         let importing = renewed.as_ref().err().and_then(|error| {
             let (origin, _) = self.node(Slot::for_key(claim.name.escaped()));
             let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-            let index = nodes.redirect_target(origin, error, &self.prefix, self.timeout)?;
-            Some(nodes.known[index].redis.clone())
+            let index = nodes.redirect_target(origin, error)?;
+            Some(self.backend_of(&mut nodes.known[index]))
         });
         match importing {
             Some(node) => node.renew_imported(claim).await,

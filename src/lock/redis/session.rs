@@ -9,6 +9,7 @@ use tokio::sync::broadcast;
 use tokio::time::Instant;
 
 use super::master::Master;
+use super::replica_state::ReplicaState;
 use super::script::{LOCK, RENEW, VOTE};
 use crate::backend::CallError;
 use crate::connection::Closed;
@@ -41,6 +42,8 @@ pub(super) struct RedisSession {
     /// Changes when the server restarts or is promoted. Each epoch has its own token counter, which
     /// is seeded from the clock.
     pub(super) epoch: String,
+    pub(super) run_id: String,
+    pub(super) replicas: ReplicaState,
     /// `None` if an ACL denies `CLIENT INFO`.
     client: Option<ClientInfo>,
     /// The server's start time, if it may have lost locks by restarting.
@@ -108,6 +111,8 @@ pub(super) async fn open(
         pushes,
         poll_interval_ms,
         epoch: server.epoch(),
+        run_id: server.field("run_id:").to_string(),
+        replicas: ReplicaState::new(&server.0),
         client,
         state_lost_at: server.state_lost_at(),
     }))
