@@ -24,11 +24,13 @@ CMD ["compare"]
 FROM debian:trixie-slim
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /flashlock /usr/local/bin/flashlock
-# The default SQLite database is created in the working directory.
+# Mount a volume here to use SQLite.
 RUN install -d -o 65532 -g 65532 /var/lib/flashlock
 WORKDIR /var/lib/flashlock
 USER 65532:65532
 ENV FLASHLOCK_LISTEN=0.0.0.0:8080
+# An empty URL is an error. The default, an SQLite file, would be lost with the container.
+ENV FLASHLOCK_DATABASE_URL=
 EXPOSE 8080
 ENTRYPOINT ["flashlock"]
 CMD ["serve"]

@@ -9,6 +9,7 @@ x-flashlock: &flashlock
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
+  networks: [default, outside]
   # Work in progress gets 20 seconds.
   stop_grace_period: 25s
   depends_on:
@@ -42,6 +43,7 @@ services:
     image: haproxy:3.0
     restart: unless-stopped
     depends_on: [flashlock-1, flashlock-2]
+    networks: [default, outside]
     ports: ["127.0.0.1:${HAPROXY_PORT:-8080}:8080"]
     environment:
       PROXY_LISTEN: ":8080"
@@ -54,9 +56,8 @@ services:
     restart: unless-stopped
     environment: {POSTGRES_USER: flashlock, POSTGRES_PASSWORD: flashlock}
     healthcheck: {test: pg_isready -h 127.0.0.1 -U flashlock, interval: 2s, retries: 30}
-    ports: ["127.0.0.1:${POSTGRES_PORT:-5432}:5432"]
     volumes: [postgres:/var/lib/postgresql/data]
-  redis: {<<: *redis, ports: ["127.0.0.1:${REDIS_PORT:-6379}:6379"], volumes: [redis:/data]}
+  redis: {<<: *redis, volumes: [redis:/data]}
 
   redlock-1: {<<: *redis, profiles: [redlock], volumes: [redlock-1:/data]}
   redlock-2: {<<: *redis, profiles: [redlock], volumes: [redlock-2:/data]}
@@ -81,7 +82,6 @@ services:
     restart: unless-stopped
     # The data directory is named after the host.
     hostname: rabbitmq
-    ports: ["127.0.0.1:${RABBITMQ_PORT:-5672}:5672", "127.0.0.1:${RABBITMQ_MANAGEMENT_PORT:-15672}:15672"]
     environment: {RABBITMQ_DEFAULT_USER: flashlock, RABBITMQ_DEFAULT_PASS: flashlock}
     volumes: [rabbitmq:/var/lib/rabbitmq]
 
@@ -89,7 +89,6 @@ services:
     profiles: [monitoring]
     image: prom/prometheus:v3.13.2
     command: --config.file=/etc/prometheus/prometheus.yaml
-    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
     volumes:
       - ./prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
       - ./alerts.yaml:/etc/prometheus/alerts.yaml:ro
@@ -98,13 +97,23 @@ services:
   grafana:
     profiles: [monitoring]
     image: grafana/grafana:12.4.9
+    networks: [default, outside]
     ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     environment:
-      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      # Grafana shows what this token grants. The user is admin.
+      GF_SECURITY_ADMIN_PASSWORD: ${FLASHLOCK_MONITORING_TOKEN:?see compose/example.env}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /dashboards/dashboard.json
     volumes: [./dashboard.json:/dashboards/dashboard.json:ro]
     configs:
       - {source: datasource, target: /etc/grafana/provisioning/datasources/prometheus.yaml}
+
+networks:
+  # The servers trust whoever reaches them. The host gets no address here, because on Linux any of its
+  # accounts could otherwise connect to a container without a published port.
+  default:
+    internal: true
+    driver_opts: {com.docker.network.bridge.inhibit_ipv4: "true"}
+  outside:
 
 configs:
   monitoring-token:

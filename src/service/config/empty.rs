@@ -9,7 +9,8 @@ use clap::Command;
 pub(super) fn ignore_empty_variables(command: Command) -> Command {
     command.mut_args(|option| {
         let variable = option.get_env().and_then(|name| name.to_str());
-        if variable.is_some_and(|name| is_empty(name) && !needs_value(name)) {
+        let is_unneeded = |name| !needs_value(name) || has_file_argument(option.get_long());
+        if variable.is_some_and(|name| is_empty(name) && is_unneeded(name)) {
             option.env(None)
         } else {
             option
@@ -33,4 +34,10 @@ fn needs_value(variable: &str) -> bool {
     let secret = variable.strip_suffix("_FILE").unwrap_or(variable);
     let is_essential = secret == "FLASHLOCK_DATABASE_URL" || secret.ends_with("_TOKEN");
     is_essential && !is_set(secret) && !is_set(&format!("{secret}_FILE"))
+}
+
+/// Returns whether the command line names a file with the value of the option `--{long}`.
+fn has_file_argument(long: Option<&str>) -> bool {
+    let file_option = format!("--{}-file", long.unwrap_or_default());
+    env::args_os().any(|it| it.to_string_lossy().split('=').next() == Some(&file_option))
 }
