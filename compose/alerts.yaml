@@ -32,7 +32,13 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "A server could lose confirmed orders, so new sales or async purchases are refused: see /readyz on {{ $labels.instance }}"
+          summary: "A server has lost confirmed orders, or could lose them, so sales are paused or refused: see /readyz on {{ $labels.instance }}"
+      - alert: FlashlockSaleUnservable
+        expr: flashlock_activities_unservable > 0
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} lacks an option or a server for a sale: see its /readyz"
       - alert: FlashlockBacklogOld
         expr: max without (instance) (flashlock_backlog_age_seconds) > 60
         for: 30s

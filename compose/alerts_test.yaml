@@ -13,6 +13,7 @@ tests:
       - {series: 'flashlock_unreadable_rows{instance="a"}', values: "0x12 2x12"}
       - {series: 'flashlock_job_stalled{name="booking", instance="a"}', values: "0x12 1x12"}
       - {series: 'flashlock_durability_alarms{instance="a"}', values: "0x12 1x12"}
+      - {series: 'flashlock_activities_unservable{instance="a"}', values: "0x12 1x12"}
       # Both processes see the same outbox.
       - {series: 'flashlock_outbox_events{state="dead", instance="a"}', values: "0x12 3x12"}
       - {series: 'flashlock_outbox_events{state="dead", instance="b"}', values: "0x12 3x12"}
@@ -27,6 +28,12 @@ tests:
       - {<<: *quiet, alertname: FlashlockJobStalled}
       - {<<: *quiet, alertname: FlashlockDataAtRisk}
       - {<<: *quiet, alertname: FlashlockWritesFailing}
+      - {<<: *quiet, alertname: FlashlockSaleUnservable}
+      - eval_time: 100s
+        alertname: FlashlockSaleUnservable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations: {summary: "a lacks an option or a server for a sale: see its /readyz"}
       - eval_time: 100s
         alertname: FlashlockWritesFailing
         exp_alerts:
@@ -36,7 +43,7 @@ tests:
         alertname: FlashlockDataAtRisk
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "A server could lose confirmed orders, so new sales or async purchases are refused: see /readyz on a"}
+            exp_annotations: {summary: "A server has lost confirmed orders, or could lose them, so sales are paused or refused: see /readyz on a"}
       - eval_time: 100s
         alertname: FlashlockJobStalled
         exp_alerts:

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::docs::{files, read};
 
 /// The tests that depend on MariaDB itself.
-const MARIADB_ONLY: [&str; 7] = [
+const MARIADB_ONLY: [&str; 8] = [
     // This reads its statistics of tables.
     "service::job_cost::",
     // These restore its dumps.
@@ -19,6 +19,7 @@ const MARIADB_ONLY: [&str; 7] = [
     // These use its SQL modes, its replication and Galera.
     "service::server_defaults::",
     "service::topology::mysql::",
+    "promotion_of_a_mariadb_replica",
     "galera",
     // These imitate TiDB with its option `--version`, which makes MySQL exit.
     "doctor::an_untested_database_",

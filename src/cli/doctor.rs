@@ -5,7 +5,7 @@ use std::error::Error;
 
 use flashlock_service::config::{Config, Servers};
 use flashlock_service::diagnosis::{
-    Check, Report, Status, UntestedDatabase, check_schema, check_writes,
+    Check, Report, Status, check_product, check_schema, check_writes,
 };
 use flashlock_service::strategy::Instruments;
 
@@ -52,7 +52,7 @@ impl Doctor {
         );
         for (server, report) in &mut reports {
             if server.starts_with("--database-url") {
-                complete_database_report(&self.config.database_url, report).await;
+                complete_database_report(&self.config, report).await;
             }
         }
         reports.extend(redis);
@@ -61,17 +61,15 @@ impl Doctor {
 }
 
 /// Adds the checks that a running service does not repeat.
-async fn complete_database_report(url: &str, report: &mut Report) {
+async fn complete_database_report(config: &Config, report: &mut Report) {
+    let url = &config.database_url;
     if has_passed(report, Check::Connectivity) {
         check_schema(url, report).await;
         if has_passed(report, Check::Schema) && has_passed(report, Check::Permissions) {
             check_writes(url, report).await;
         }
-    } else if !has_version(report)
-        && let Some(database) = UntestedDatabase::detect(url).await
-    {
-        // It appeared unreachable because it rejected the service's session settings.
-        database.add_warning(report);
+    } else if !has_version(report) {
+        check_product(url, config.accept_data_loss, report).await;
     }
 }
 

@@ -74,6 +74,8 @@ pub struct App {
     gate_alarms: Mutex<BTreeMap<Uuid, String>>,
     /// The settings that can lose confirmed data, by the activity that they put at risk.
     risk_alarms: Mutex<BTreeMap<Uuid, String>>,
+    sales_with_lost_orders: Mutex<Vec<Uuid>>,
+    unservable: sale::Unservable,
     failed_expiries: Mutex<BTreeMap<Uuid, restock::close::FailedExpiry>>,
     audits: Mutex<HashMap<Uuid, reconcile::AuditState>>,
     oversell_sums: reconcile::oversell::Sums,
@@ -112,6 +114,8 @@ impl App {
             stalls: stalls::Stalls::default(),
             gate_alarms: Mutex::default(),
             risk_alarms: Mutex::default(),
+            sales_with_lost_orders: Mutex::default(),
+            unservable: sale::Unservable::default(),
             failed_expiries: Mutex::default(),
             audits: Mutex::default(),
             oversell_sums: reconcile::oversell::Sums::default(),
@@ -170,7 +174,9 @@ impl App {
                 closes_at: activity.closes_at,
             });
         }
-        self.refresh_gate(&*self.sale(id).await?).await;
+        if let Ok(sale) = self.sale(id).await {
+            self.refresh_gate(&sale).await;
+        }
         Ok(())
     }
 
@@ -276,7 +282,12 @@ impl App {
         let database = [self.store.write_alarm(), self.store.connector().alarm()];
         let database = database.into_iter().flatten();
         let stalls = stalls.chain(database.map(|alarm| (Uuid::nil(), alarm)));
-        let others = [self.stuck_order_alarms(), self.durability_alarms()].concat();
+        let others = [
+            self.stuck_order_alarms(),
+            self.durability_alarms(),
+            self.unservable_alarms(),
+        ]
+        .concat();
         for (activity, alarm) in others.into_iter().chain(stalls) {
             alarms
                 .entry(activity)

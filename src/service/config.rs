@@ -161,8 +161,8 @@ pub struct Config {
     #[arg(help_heading = "Operation", long, env = "FLASHLOCK_RETENTION_DAYS")]
     #[arg(value_name = "DAYS")]
     pub retention_days: Option<u32>,
-    /// Sell on servers whose settings can lose confirmed orders or events, and leave those settings as
-    /// they are.
+    /// Sell on servers whose settings can lose confirmed orders or events, leave those settings as
+    /// they are, and keep selling after orders are lost.
     #[arg(help_heading = "Operation", long, env = "FLASHLOCK_ACCEPT_DATA_LOSS")]
     pub accept_data_loss: bool,
     /// Allow the strategy no-lock and the guard none, which can oversell. Requires a loopback

@@ -18,13 +18,13 @@ mod untested;
 mod writes;
 mod zookeeper;
 
-pub(crate) use self::data_loss::Risk;
+pub(crate) use self::data_loss::{Risk, in_product};
 pub(crate) use self::database::DatabaseProbe;
-pub use self::database::check_schema;
+pub use self::database::{check_product, check_schema};
 pub(crate) use self::etcd::EtcdProbe;
 pub(crate) use self::monitor::Monitor;
 pub(crate) use self::redis::{RedisProbe, RedisUse, is_cluster_node};
 pub use self::report::{Check, Report, Status};
-pub use self::untested::UntestedDatabase;
+pub(crate) use self::untested::UntestedDatabase;
 pub use self::writes::check_writes;
 pub(crate) use self::zookeeper::ZooKeeperProbe;

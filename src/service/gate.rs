@@ -43,7 +43,7 @@ pub(crate) use queue::{Delivery, Queue, Totals};
 #[cfg(test)]
 pub(crate) use reconcile::Reading;
 pub(crate) use reconcile::{Reconciled, reconcile_one, reconcile_shard};
-pub(crate) use replicas::{REPLICATION_WAIT_MS, ReplicaSet, ReplicaSets};
+pub(crate) use replicas::{REPLICATION_WAIT_MS, ReplicaSet, ReplicaSets, Replicas, replicas_key};
 pub(crate) use snapshot::time_ms;
 pub(crate) use snapshot::{Hold, Snapshot};
 
@@ -52,7 +52,7 @@ const ORPHAN_AGE_MS: i64 = 3000;
 /// The most reservations that an activity may have, apart from those that wait in its queue.
 /// Reconciliation reads them all.
 pub(crate) const HOLDS_MAX: i64 = 4_000;
-const SHARDS: u8 = 64;
+pub(crate) const SHARDS: u8 = 64;
 const QUEUE_INDEX: &str = "queue-index";
 const QUEUE_STATE: &str = "queue-state";
 

@@ -7,7 +7,7 @@ mod purchases;
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) use self::purchases::count_purchase;
+pub(crate) use self::purchases::{count_purchase, register_strategy};
 
 /// Defines a constant with the name of each metric, and [`describe`].
 macro_rules! declare {
@@ -31,7 +31,7 @@ declare! {
     );
     PURCHASES = describe_counter(
         "flashlock_purchases_total",
-        "Purchases by strategy and outcome (booked, accepted, replayed or a problem type)."
+        "Purchases by strategy and outcome (booked, accepted, accepted-again, replayed, abandoned or a problem type)."
     );
     PURCHASE_DURATION_SECONDS = describe_histogram(
         "flashlock_purchase_duration_seconds",
@@ -83,7 +83,11 @@ declare! {
     );
     DURABILITY_ALARMS = describe_gauge(
         "flashlock_durability_alarms",
-        "Alarms about a setting that can lose confirmed data, or about a missing replica of Redis."
+        "Alarms about lost orders, a setting that can lose confirmed data, or a missing replica of Redis."
+    );
+    ACTIVITIES_UNSERVABLE = describe_gauge(
+        "flashlock_activities_unservable",
+        "Activities for which this process lacks an option or a server, and responds with 503."
     );
     GATES_NOT_READY = describe_gauge(
         "flashlock_gates_not_ready",

@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use axum::Router;
 use futures::future::LocalBoxFuture;
+use strum::IntoEnumIterator;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::app::{self, App};
 use crate::config::{Config, Servers};
-use crate::diagnosis::UntestedDatabase;
+use crate::diagnosis::{UntestedDatabase, in_product};
 use crate::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, Shortcut};
 use crate::import::OrderIds;
+use crate::metric;
 use crate::store::Store;
-use crate::strategy::Instruments;
+use crate::strategy::{Instruments, StrategyKind};
 
 /// The time that work in progress gets at shutdown: twice the response deadline of a purchase.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -47,9 +49,9 @@ pub fn run(
             tracing::warn!(%flaw, "running with a deliberate flaw");
         }
 
-        // The monitor warns too, but only starts after the migrations, which may fail on such a database.
+        // The refusal of such a database comes after the migrations, which may fail on it.
         if let Some(database) = UntestedDatabase::detect(&config.database_url).await {
-            database.log_warning();
+            tracing::warn!("{}", in_product(database));
         }
 
         // The monitors and the jobs start before the router, and retention next reports in an hour.
@@ -58,6 +60,10 @@ pub fn run(
         let connections = ConnectionLimit::of_process();
         let order_ids = OrderIds::load(&config.database_url).await?;
         let servers = Servers::new(&config, instruments).await?;
+        if matches!(role, Role::Api(_)) {
+            let available = StrategyKind::iter().filter(|kind| kind.open(&servers).is_ok());
+            available.for_each(metric::register_strategy);
+        }
         let connector = servers.database.clone();
         let pool_size = config.database_connections_max;
         let store = Store::open(connector, pool_size).await?;
@@ -119,7 +125,7 @@ pub fn run(
             http::serve(listener, handlers, connections, keep_alive, stop.clone()).await;
             app.tasks.close();
             app.tasks.wait().await;
-            if let Err(error) = app.save_results().await {
+            if let Err(error) = app.finish_results().await {
                 tracing::warn!(%error, "the last purchases are missing from their sales' results");
             }
         };

@@ -38,6 +38,7 @@ mod results;
 mod retention;
 mod script;
 mod settings;
+mod standby;
 mod stock;
 pub mod tag;
 mod ticket;
@@ -57,6 +58,7 @@ use sqlx::any::AnyRow;
 use tokio::sync::Semaphore;
 
 use crate::domain::error::Refusal;
+use crate::domain::order::Order;
 pub use crate::domain::order::Payment;
 pub(crate) use activity::Watched;
 pub(crate) use backlog::QueuedActivity;
@@ -95,6 +97,7 @@ pub use primary::Role;
 pub(crate) use results::{Record, RecordUpdate, ShareId, StoredRecord};
 pub use script::Literal;
 pub(crate) use settings::READER_VERSION;
+pub(crate) use standby::{CONNECTED_STANDBYS, Requirement};
 pub use stock::Fence;
 pub(crate) use stock::StockWrite;
 pub(crate) use stock::{Stock, Units};
@@ -148,7 +151,7 @@ impl Store {
             );
         }
 
-        let pool = Pool::connect(connector, connections_max).await?;
+        let pool = Pool::connect(connector, dialect, connections_max).await?;
         migrator.close().await?;
 
         Ok(Self {
@@ -195,6 +198,29 @@ impl Store {
     /// Checks that the database responds. It uses the spare connection, so a busy pool does not delay it.
     pub async fn check(&self) -> Result<(), Refusal> {
         self.pool.ping(self.dialect).await
+    }
+
+    /// Remembers an order that has just been committed, for [`Self::check_confirmed_orders`].
+    pub(crate) fn confirm(&self, order: &Order) {
+        if !self.connector().accepts_data_loss() {
+            self.pool.confirmed.add(order);
+        }
+    }
+
+    /// Like [`Self::confirm`], for an order that another request may have committed long ago.
+    pub(crate) fn confirm_again(&self, order: &Order) {
+        if self.pool.confirmed.is_newer(order) {
+            self.confirm(order);
+        }
+    }
+
+    /// Pauses the sales of which the database lacks an order that this process has confirmed.
+    pub(crate) async fn check_confirmed_orders(&self) -> Result<(), Refusal> {
+        let checked = self.pool.get_after(|connection| {
+            let confirmed = Arc::clone(&self.pool.confirmed);
+            async move { confirmed.check(connection).await }.boxed()
+        });
+        checked.await.map(drop)
     }
 
     /// Fails while the database cannot commit, so that no lock is taken in vain.

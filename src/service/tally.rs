@@ -22,7 +22,7 @@ pub(crate) use self::timeline::Timeline;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Tally {
-    /// The responses by outcome: `booked`, `accepted`, `replayed` or a problem type.
+    /// The responses by the name of their `PurchaseOutcome`.
     pub responses: BTreeMap<Cow<'static, str>, Responses>,
     pub winner_latency_us: Distribution,
     pub loser_latency_us: Distribution,

@@ -145,7 +145,15 @@ impl Services {
         }
     }
 
-    async fn operate(&self, activity: Uuid, action: &str) -> reqwest::Result<()> {
+    /// Returns whether the activity is known to be paused.
+    pub(crate) async fn is_paused(&self, activity: Uuid) -> bool {
+        let url = format!("{}/v1/activities/{activity}", self.url(0));
+        self.get::<Value>(&url)
+            .await
+            .is_ok_and(|it| it["state"] == "PAUSED")
+    }
+
+    pub(crate) async fn operate(&self, activity: Uuid, action: &str) -> reqwest::Result<()> {
         let url = format!("{}/v1/activities/{activity}/{action}", self.url(0));
         send(self.http.post(url).json(&json!({}))).await
     }

@@ -284,6 +284,8 @@ async fn an_invalid_name_is_refused_and_changes_nothing() {
     for name in [
         json!("茶".repeat(101)),
         json!(" \u{3000}"),
+        json!("\u{200b}"),
+        json!("\u{feff} \u{2060}\u{a0}\u{3164}"),
         json!("a\nb"),
         json!("a\0"),
         json!(7),

@@ -4,7 +4,7 @@ mod k6;
 mod speed;
 mod storage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
@@ -143,6 +143,82 @@ async fn limited_paused_and_queued_purchases_are_counted() {
     assert!(counts.contains_key("202 accepted") && counts.contains_key("429 limited"));
     let results = results_with(shop, activity, responses.len()).await;
     assert_eq!(recorded_counts(&results), counts);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_double_click_on_a_queued_order_has_one_winner() {
+    let shop = &Shop::open("postgres", 2, "--without-jobs").await;
+    let settings = json!({"booking": "async"});
+    let activity = &shop.create("redis-lua", &[("tea", 10)], settings).await;
+    let responses = join_all([0..10, 0..10].map(|users| rush(shop, activity, users))).await;
+    assert!(responses.concat().iter().all(|it| it.status == 202));
+
+    let results = results_with(shop, activity, 20).await;
+    let counts = ["202 accepted", "202 accepted-again"].map(|name| (name.to_string(), 10));
+    assert_eq!(recorded_counts(&results), counts.into());
+    assert_eq!(results["latency_ms"]["winners"]["count"], 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn callers_who_leave_during_a_stall_are_neither_refused_nor_served() {
+    let shop = &Shop::open("postgres", 1, "").await;
+    let settings = json!({"batch_max": 1});
+    let activity = &shop.create("db-for-update", &[("tea", 99)], settings).await;
+    let lock = shop.lock_stock(activity).await;
+    let left =
+        tokio::time::timeout(Duration::from_millis(1_500), rush(shop, activity, 0..48)).await;
+    assert!(left.is_err());
+    // Those who had not reached the head are counted as soon as they have left.
+    results_with(shop, activity, 1).await;
+    drop(lock);
+
+    let results = results_with(shop, activity, 48).await;
+    assert_eq!(
+        recorded_counts(&results),
+        [("499 abandoned".to_string(), 48)].into()
+    );
+    assert_eq!(results["latency_ms"], json!({}));
+    assert_eq!(results["record"], "full");
+    for (outcome, count) in [("abandoned", 48.0), ("busy", 0.0)] {
+        let series =
+            format!(r#"flashlock_purchases_total{{strategy="db-for-update",outcome="{outcome}"}}"#);
+        assert_eq!(shop.metric(0, &series).await, count);
+    }
+}
+
+/// A rate needs a sample from before the sale.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_series_of_a_first_sale_exist_before_it() {
+    let shop = &Shop::open("postgres", 1, "").await;
+    let series = async || {
+        let metrics = shop.services[0]
+            .sh("curl -fs http://$IP:8080/metrics")
+            .await
+            .unwrap();
+        let names = metrics
+            .lines()
+            .filter_map(|line| Some(line.rsplit_once(' ')?.0));
+        let of_sale = [
+            "purchase",
+            "lock_",
+            "orders_closed",
+            "/orders\"",
+            "\"booking\",le",
+        ];
+        let names = names.filter(|name| name.starts_with("flashlock_"));
+        let names = names.filter(|name| of_sale.iter().any(|part| name[10..].contains(part)));
+        BTreeSet::from_iter(names.map(String::from))
+    };
+    let before = series().await;
+    for strategy in ["redis-set-nx", "redis-lua", "db-for-update"] {
+        let activity = &shop.create(strategy, &[("tea", 3)], json!({})).await;
+        let order = shop.buy(0, activity, "ann", "1", "tea").await.id();
+        shop.cancel(0, &order, "ann").await;
+        rush(shop, activity, 0..5).await;
+        rush(shop, activity, 0..5).await;
+    }
+    assert!(!before.is_empty());
+    assert_eq!(Vec::from_iter(series().await.difference(&before)), [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -127,7 +127,7 @@ async fn without_a_lock_it_oversells_and_a_fence_stops_that() {
         for activity in controls {
             assert_eq!(
                 shop.click(2, &activity, "late", "k", "tea").await,
-                "400 invalid-request",
+                "503 unavailable",
                 "{database}"
             );
         }

@@ -93,7 +93,7 @@ const VARIATIONS: &[Variation] = &[
     (BODY, "null", 400),
     (BODY, r#"["USER", [["tea", 1]]]"#, 400),
     ("{\"user_id", "\r\n\t {\"user_id", 201),
-    ("{\"user_id", "\u{feff}{\"user_id", 400),
+    ("{\"user_id", "\u{feff}{\"user_id", 201),
     ("user_id", r"user\u005fid", 201),
     ("USER", r"USER\u0000", 400),
     ("USER", r"USER\ud800", 400),

@@ -47,12 +47,14 @@ pub const STANDBY: ServerKind = ServerKind {
     ..POSTGRES
 };
 
-/// The primary and its standby. The URL names the primary.
+/// The same two servers. The URL names only the primary.
+pub const PAIR: ServerKind = ServerKind {
+    name: POSTGRES.name,
+    url: "postgres://flashlock@$FIRST:$PGPORT/$DATABASE?sslmode=disable",
+    ..STANDBY
+};
+
 pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
-    kind: &ServerKind {
-        name: POSTGRES.name,
-        url: "postgres://flashlock@$FIRST:$PGPORT/$DATABASE?sslmode=disable",
-        ..STANDBY
-    },
+    kind: &PAIR,
     peer_ports: &[POSTGRES.port],
 };

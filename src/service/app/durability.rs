@@ -1,6 +1,7 @@
 //! Keeps the service from confirming what a server may lose.
 //!
 //! A [`Risk`] refuses new activities. It never stops one that exists, and raises an alarm instead.
+//! A database that has lost a confirmed order pauses that sale.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,6 +14,10 @@ use crate::diagnosis::Risk;
 use crate::domain::activity::{Activity, Booking};
 use crate::domain::error::Refusal;
 use crate::gate::{self, ReplicaSet};
+
+const LOST_ORDERS: &str = "the sale is paused, because the database has lost confirmed orders, as in \
+    a failover or a restore. Their units would be sold again: remove them from the stock, or restore \
+    the orders, and then resume the sale";
 
 impl App {
     /// Fails if every new activity would be refused, and none is left to settle.
@@ -50,14 +55,14 @@ impl App {
         };
 
         let queues = self.queue_masters();
-        let masters: HashMap<_, _> = queues.iter().map(|(_, it)| (&it.record_key, it)).collect();
+        let masters: HashMap<_, _> = queues.iter().map(|(_, it)| (&it.key, it)).collect();
         let reads = masters.values().map(|master| self.redis_risks(master));
         let results = join_all(Vec::from_iter(reads)).await;
         let by_master: HashMap<_, _> = masters.keys().copied().zip(results).collect();
 
         let mut risks = BTreeMap::from([(Uuid::nil(), general)]);
         for (activity, master) in &queues {
-            risks.insert(*activity, by_master[&master.record_key].clone());
+            risks.insert(*activity, by_master[&master.key].clone());
         }
         self.set_risk_alarms(risks);
         Ok(false)
@@ -71,9 +76,20 @@ impl App {
         Ok(false)
     }
 
-    /// Returns the alarms about risks and missing replicas, by activity.
+    /// Pauses the sales that have lost orders, and reads which are paused for that reason. Always returns
+    /// `false`: no work remains.
+    pub(super) async fn watch_orders(&self) -> Result<bool, Refusal> {
+        self.store.check_confirmed_orders().await?;
+        let paused = self.store.paused_for_lost_orders().await?;
+        *lock(&self.sales_with_lost_orders) = paused;
+        Ok(false)
+    }
+
+    /// Returns the alarms about risks, lost orders and missing replicas, by activity.
     pub(crate) fn durability_alarms(&self) -> Vec<(Uuid, String)> {
         let mut alarms = Vec::from_iter(lock(&self.risk_alarms).clone());
+        let paused = lock(&self.sales_with_lost_orders).clone();
+        alarms.extend(paused.into_iter().map(|it| (it, LOST_ORDERS.to_string())));
         for (activity, master) in self.queue_masters() {
             let shortfall = master.shortfall();
             alarms.extend(shortfall.map(|it| (activity, format!("purchases receive 503: {it}"))));
@@ -97,10 +113,7 @@ impl App {
         if self.servers.accepts_data_loss {
             return Vec::new();
         }
-        // A replica that was only just attached must not excuse the lack of an append-only file
-        // before purchases wait for it.
-        let (risks, _unavailable) = futures::join!(Risk::of_redis(master), master.refresh());
-        risks
+        Risk::of_redis(master).await
     }
 
     /// Returns the Redis master of each current activity with async booking.

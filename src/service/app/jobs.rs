@@ -28,7 +28,7 @@ struct Job {
 }
 
 /// The jobs that a process needs in order to serve requests.
-const MONITORING: [Job; 7] = [
+const MONITORING: [Job; 8] = [
     Job {
         name: "settings check",
         interval: Duration::from_secs(1),
@@ -53,6 +53,11 @@ const MONITORING: [Job; 7] = [
         name: "replica check",
         interval: Duration::from_secs(1),
         step: |app| app.watch_replicas().boxed(),
+    },
+    Job {
+        name: "order check",
+        interval: Duration::from_secs(1),
+        step: |app| app.watch_orders().boxed(),
     },
     Job {
         name: "durability check",

@@ -71,7 +71,8 @@ impl Handler for Checkout {
         caller: &Caller,
     ) -> Result<Outcome, Refusal> {
         if sale.activity.is_control() {
-            check_control(&app.servers)?;
+            check_control(&app.servers)
+                .map_err(|cause| app.unservable.report(sale.activity.id, &cause))?;
         }
         check_cart(&sale.activity, &order)?;
         if let Some(original) = caller.wait_for(pin!(sale.screen(&order))).await? {
@@ -120,9 +121,19 @@ impl App {
             result = buy(Arc::clone(&sale)).await;
         }
 
+        // The request that committed this order may have lost its response, and so not confirmed it.
+        if let Ok(Outcome::Replayed(original)) = &result
+            && original.is_live()
+            && original.status != OrderState::Accepted
+        {
+            self.store.confirm_again(original);
+        }
+
         let outcome = match &result {
+            _ if caller.has_left() => PurchaseOutcome::Abandoned,
             Ok(Outcome::Booked(_)) => PurchaseOutcome::Booked,
             Ok(Outcome::Accepted(_)) => PurchaseOutcome::Accepted,
+            Ok(Outcome::AcceptedAgain(_)) => PurchaseOutcome::AcceptedAgain,
             Ok(Outcome::Replayed(_)) => PurchaseOutcome::Replayed,
             Err(refusal) => refusal.into(),
         };
@@ -131,11 +142,16 @@ impl App {
     }
 
     /// Counts a purchase that was refused before it reached its sale.
-    pub(crate) fn count_early_refusal(&self, id: Uuid, refusal: &Refusal, latency: Duration) {
+    pub(crate) fn count_early_refusal(
+        &self,
+        id: Uuid,
+        outcome: PurchaseOutcome,
+        latency: Duration,
+    ) {
         if let Some(sale) = self.cached_sale(id) {
-            sale.count_response(refusal.into(), latency);
+            sale.count_response(outcome, latency);
         } else if let Some(recorder) = self.recorders.of_unverified(id) {
-            recorder.count_response(refusal.into(), latency);
+            recorder.count_response(outcome, latency);
         }
     }
 
@@ -144,7 +160,12 @@ impl App {
         if let Err(refusal) = &sale
             && !matches!(refusal, Refusal::NotFound { .. })
         {
-            self.count_early_refusal(id, refusal, caller.arrived.elapsed());
+            let outcome = if caller.has_left() {
+                PurchaseOutcome::Abandoned
+            } else {
+                refusal.into()
+            };
+            self.count_early_refusal(id, outcome, caller.arrived.elapsed());
         }
         sale
     }
@@ -192,7 +213,7 @@ impl App {
                 }
             }
         };
-        if let Ok(Ok(Outcome::Accepted(_))) = result {
+        if let Ok(Ok(Outcome::Accepted(_) | Outcome::AcceptedAgain(_))) = result {
             self.wake_consumer(sale);
         }
         result.unwrap_or(Err(Refusal::OutcomeUnknown))
@@ -270,7 +291,7 @@ impl OpenSale {
         };
         if self
             .backlog()
-            .is_some_and(|it| it.replicas.is_missing_one())
+            .is_some_and(|it| it.replicas.shortfall().is_some())
         {
             let server = "a replica of Redis";
             return self
@@ -288,7 +309,8 @@ impl OpenSale {
         let outcome = match admission {
             Admission::Admitted if self.is_async() => {
                 let accepted = order.into_order(OrderState::Accepted, jiff::Timestamp::now());
-                self.accept(&order, accepted).await?
+                self.wait_until_durable(&order).await?;
+                Outcome::Accepted(accepted)
             }
             Admission::Admitted => {
                 self.book(order, Reservation::New { requested_at }, deadline)
@@ -322,8 +344,8 @@ impl OpenSale {
         Ok(outcome)
     }
 
-    /// Responds to a queued purchase once it is on the required replicas, or in the database.
-    async fn accept(&self, order: &Arc<NewOrder>, accepted: Order) -> Result<Outcome, Refusal> {
+    /// Waits until a queued purchase is on the required replicas, or in the database.
+    async fn wait_until_durable(&self, order: &Arc<NewOrder>) -> Result<(), Refusal> {
         let backlog = self.backlog().ok_or(Refusal::Internal)?;
         backlog.note_entries();
         let is_durable = backlog.is_replicated(order).await
@@ -331,7 +353,7 @@ impl OpenSale {
         if !is_durable {
             return Err(Refusal::OutcomeUnknown);
         }
-        Ok(Outcome::Accepted(accepted))
+        Ok(())
     }
 
     /// Handles a purchase that the gate could not decide.
@@ -388,7 +410,10 @@ impl OpenSale {
             Ok(Some(original)) if original.lines != order.lines => {
                 Err(Refusal::IdempotencyKeyReused)
             }
-            Ok(Some(original)) if self.is_async() => self.accept(&order, original).await,
+            Ok(Some(original)) if self.is_async() => {
+                self.wait_until_durable(&order).await?;
+                Ok(Outcome::AcceptedAgain(original))
+            }
             Ok(Some(_)) => self.book(order, Reservation::Held, deadline).await,
             Ok(None) => self.buy_from_database(order, deadline).await,
             Err(_) => Err(Refusal::OutcomeUnknown),

@@ -1,10 +1,12 @@
 //! The state that one process keeps for an activity: its settings, its strategy and its queues.
 
 mod cache;
+mod unservable;
 mod writer;
 
 use std::sync::Arc;
 
+pub(super) use self::unservable::Unservable;
 use self::writer::{BookingLine, StockWriter};
 use super::batch::Batchers;
 use super::deduplicate::Precheck;

@@ -131,6 +131,7 @@ impl Servers {
     async fn add_redis(&mut self, config: &Config) -> Result<(), Box<dyn Error>> {
         let urls = &config.redis_url;
         let stream_max = config.event_stream.then_some(config.event_stream_max);
+        let fixed_replicas = (config.queue.queue_replicas).or(self.accepts_data_loss.then_some(0));
         let nodes = tls::redis_servers(urls).map_err(|error| format!("--redis-url: {error}"))?;
         let usage = match nodes.as_slice() {
             [] => return Ok(()),
@@ -142,28 +143,29 @@ impl Servers {
                 server: node.clone(),
                 usage,
                 stream_max,
+                fixed_replicas,
                 accepts_data_loss: self.accepts_data_loss,
             };
             self.all_redis.add("--redis-url", probe);
         }
 
+        // The lock's guard covers a failover, so a sale need not stop for a replica that hangs.
         let server = match nodes.as_slice() {
             [master] if usage == RedisUse::Standalone => {
                 let backend =
                     flashlock_lock::redis::Redis::of(master.clone(), LOCK_PREFIX, REDIS_TIMEOUT);
-                self.add_lock(StrategyKind::RedisSetNx, backend);
+                self.add_lock(StrategyKind::RedisSetNx, backend.without_replica_wait());
                 Server::One(Box::new(master.clone()))
             }
             nodes => {
                 let backend = RedisCluster::new(&addresses(nodes), LOCK_PREFIX, REDIS_TIMEOUT)?;
-                self.add_lock(StrategyKind::RedisSetNx, backend);
+                self.add_lock(StrategyKind::RedisSetNx, backend.without_replica_wait());
                 Server::Cluster(Box::new(tls::redis_cluster(urls)?))
             }
         };
         let redis = Redis::new(server, REDIS_TIMEOUT);
 
-        let replicas = config.queue.queue_replicas;
-        let sets = ReplicaSets::new(&redis, replicas.or(self.accepts_data_loss.then_some(0)));
+        let sets = ReplicaSets::new(&redis, fixed_replicas);
         if let Some(entries_max) = stream_max {
             // A key without braces is its own hash tag.
             let master = sets.of(STREAM);
@@ -183,6 +185,7 @@ impl Servers {
                 server: node.clone(),
                 usage: RedisUse::RedlockNode,
                 stream_max: None,
+                fixed_replicas: Some(0),
                 accepts_data_loss: self.accepts_data_loss,
             };
             self.all_redis.add("--redlock-urls", probe);

@@ -6,12 +6,14 @@
 use std::fmt::{self, Display};
 
 use futures::FutureExt;
+use sqlx::AnyConnection;
 
 use super::durability::{self, Replication, Settings};
 use super::report::{Check, Report};
+use super::untested::UntestedDatabase;
 use crate::domain::error::Refusal;
-use crate::gate::ReplicaSet;
-use crate::store::{Dialect, Layout, MultiWriter, Role, Store};
+use crate::gate::{ReplicaSet, Replicas};
+use crate::store::{Connector, Dialect, Layout, MultiWriter, Role, Store};
 
 /// A setting that can lose confirmed data.
 #[derive(Debug, Clone)]
@@ -29,6 +31,17 @@ pub(super) enum Consequence {
     RefusesAll,
 }
 
+impl Consequence {
+    /// Returns the consequence of a risk that concerns every activity.
+    pub(super) fn for_all(accepts_data_loss: bool) -> Self {
+        if accepts_data_loss {
+            Self::Accepted
+        } else {
+            Self::RefusesAll
+        }
+    }
+}
+
 impl Risk {
     /// Reads the current risks of the database.
     pub(crate) async fn of_database(store: &Store) -> Result<Vec<Self>, Refusal> {
@@ -38,25 +51,36 @@ impl Risk {
             return Ok(Vec::new());
         }
         let reader = connector.clone();
-        let settings = store.inspect(move |connection| {
+        let read = store.inspect(move |connection| {
             let connector = reader.clone();
-            async move {
-                match durability::read_database(connection, &connector).await {
-                    Err(sqlx::Error::Database(_hidden)) => Ok(Settings::default()),
-                    settings => settings,
-                }
-            }
-            .boxed()
+            async move { Self::of_connection(connection, &connector).await }.boxed()
         });
-        let settings = settings.await?;
-        let failover = in_failover(&settings, connector.layout().as_ref());
-        Ok(in_commits(&settings).into_iter().chain(failover).collect())
+        read.await
+    }
+
+    async fn of_connection(
+        connection: &mut AnyConnection,
+        connector: &Connector,
+    ) -> Result<Vec<Self>, sqlx::Error> {
+        let untested = UntestedDatabase::of_connection(connection, connector.dialect()).await;
+        let settings = match durability::read_database(connection, connector).await {
+            Err(sqlx::Error::Database(_hidden)) => Settings::default(),
+            settings => settings?,
+        };
+        let mut risks = Vec::from_iter(untested.map(in_product));
+        risks.extend(in_commits(&settings));
+        risks.extend(in_failover(&settings, connector.layout().as_ref()));
+        Ok(risks)
     }
 
     /// Reads the current risks of the Redis master that holds a queue or the event stream.
     pub(crate) async fn of_redis(master: &ReplicaSet) -> Vec<Self> {
         let settings = Settings::of_redis_info(&master.info().await.unwrap_or_default());
-        let risks = [in_eviction(&settings), in_restart(&settings)];
+        // This comes second, so that a replica which was only just attached does not excuse the lack
+        // of an append-only file before purchases wait for it.
+        let replicas = master.refresh().await.ok();
+        let in_wait = replicas.as_ref().and_then(in_wait);
+        let risks = [in_eviction(&settings), in_restart(&settings), in_wait];
         risks.into_iter().flatten().collect()
     }
 
@@ -83,6 +107,17 @@ impl Display for Risk {
     }
 }
 
+pub(crate) fn in_product(database: UntestedDatabase) -> Risk {
+    Risk {
+        check: Check::Version,
+        problem: format!(
+            "the database is {}, on which flashlock's guarantees are untested, so it may oversell",
+            database.product
+        ),
+        remedy: "use PostgreSQL, MariaDB or MySQL",
+    }
+}
+
 /// Returns the settings with which a crash of the database loses commits.
 pub(super) fn in_commits(settings: &Settings) -> Vec<Risk> {
     // In Galera, the other nodes have every commit.
@@ -91,7 +126,12 @@ pub(super) fn in_commits(settings: &Settings) -> Vec<Risk> {
     // be refused. It receives a warning instead.
     let relies_on_binlog = is_alone && settings.is_on("log_bin") && !settings.is_mariadb();
     let rules: [(&str, bool, &[&str], &'static str); 3] = [
-        ("fsync", true, &["on"], "set fsync to on"),
+        (
+            "fsync",
+            settings.shared_storage().is_none(),
+            &["on"],
+            "set fsync to on",
+        ),
         (
             "innodb_flush_log_at_trx_commit",
             is_alone,
@@ -123,12 +163,16 @@ pub(super) fn in_commits(settings: &Settings) -> Vec<Risk> {
 
 /// A URL that leads to several servers declares a failover, so its commits must wait for a standby.
 pub(super) fn in_failover(settings: &Settings, layout: Option<&Layout>) -> Option<Risk> {
-    let layout = layout.filter(|layout| !layout.others.is_empty())?;
+    let layout = layout?;
+    if layout.others.is_empty() || settings.shared_storage().is_some() {
+        return None;
+    }
     let can_lose = match settings.replication {
         Replication::Asynchronous => true,
         // After a failover, there is no standby to promote until the old primary has been rebuilt.
         Replication::None => {
-            !layout.is_promoted || layout.others.iter().any(|(_, role)| *role == Role::Standby)
+            let mut roles = layout.others.iter().map(|(_, role)| role);
+            !layout.is_promoted || roles.any(|role| matches!(role, Role::Standby { .. }))
         }
         Replication::Synchronous | Replication::MultiWriter | Replication::Unknown => false,
     };
@@ -162,6 +206,16 @@ pub(super) fn in_restart(settings: &Settings) -> Option<Risk> {
             "Redis has neither an append-only file nor a replica, so a restart loses accepted \
                   orders and unread events"
                 .to_string(),
-        remedy: "set appendonly to yes",
+        remedy: "set appendonly to yes, or add a replica",
+    })
+}
+
+pub(super) fn in_wait(replicas: &Replicas) -> Option<Risk> {
+    replicas.lacks_wait.then(|| Risk {
+        check: Check::Replication,
+        problem: "Redis has a replica, but does not support or allow WAIT, so a failover can lose \
+                  accepted orders and unread events"
+            .to_string(),
+        remedy: "allow WAIT, or use a Redis that has it",
     })
 }

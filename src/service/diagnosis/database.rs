@@ -95,6 +95,13 @@ pub async fn check_schema(url: &str, report: &mut Report) {
     }
 }
 
+/// Names an untested database that appeared unreachable, because it rejected the session's settings.
+pub async fn check_product(url: &str, accepts_data_loss: bool, report: &mut Report) {
+    if let Some(database) = UntestedDatabase::detect(url).await {
+        data_loss::in_product(database).add_to(report, Consequence::for_all(accepts_data_loss));
+    }
+}
+
 fn sqlite_file(url: &str) -> Option<PathBuf> {
     if Dialect::of_url(url) != Dialect::Sqlite {
         return None;
@@ -119,7 +126,7 @@ impl Probe for DatabaseProbe {
         // This comes first, because an untested database may reject the other queries.
         let untested = UntestedDatabase::of_connection(&mut connection, self.dialect).await;
         if let Some(database) = untested {
-            database.add_warning(report);
+            data_loss::in_product(database).add_to(report, self.consequence);
         }
 
         let settings = durability::read_database(&mut connection, &self.connector).await?;
@@ -142,6 +149,9 @@ impl Probe for DatabaseProbe {
         self.check_connection_limit(&settings, report);
         if let Some(layout) = &layout {
             check_layout(layout, report);
+            if settings.shared_storage().is_none() {
+                check_standby_settings(layout, report);
+            }
         }
         Ok(())
     }
@@ -159,11 +169,7 @@ impl DatabaseProbe {
             dialect: Dialect::of_url(url),
             sqlite_file: sqlite_file(url),
             pool_size,
-            consequence: if accepts_data_loss {
-                Consequence::Accepted
-            } else {
-                Consequence::RefusesAll
-            },
+            consequence: Consequence::for_all(accepts_data_loss),
         }
     }
 
@@ -217,6 +223,9 @@ impl DatabaseProbe {
             return semi_sync.check(report);
         }
         let check = Check::Replication;
+        if let Some(product) = settings.shared_storage() {
+            return report.pass(check, format!("commits wait for the storage of {product}"));
+        }
         match settings.replication {
             Replication::None if layout.is_some_and(|layout| !layout.others.is_empty()) => report
                 .warn(
@@ -274,21 +283,33 @@ impl DatabaseProbe {
 
 fn check_layout(layout: &Layout, report: &mut Report) {
     let primary = &layout.primary;
-    let others = layout.others.iter();
-    let old: Vec<&str> = others
-        .filter_map(|(address, role)| (*role == Role::OldPrimary).then_some(address.as_str()))
-        .collect();
-    if old.is_empty() {
+    let writable = layout.addresses(Role::Writable).join(", ");
+    if writable.is_empty() {
         return report.pass(Check::Topology, format!("{primary} is the primary"));
     }
     report.fail(
         Check::Topology,
-        format!(
-            "several hosts accept writes: {primary}, which is used, and {} on an older timeline",
-            old.join(", ")
-        ),
-        &format!("stop the old primary, or a new process that cannot reach {primary} would use it"),
+        format!("several hosts accept writes: {primary}, which is used, and {writable}"),
+        &format!("stop {writable}, or a process that cannot reach {primary} may use it"),
     );
+}
+
+/// This refuses nothing, because a failover manager may set the names when it promotes a standby.
+fn check_standby_settings(layout: &Layout, report: &mut Report) {
+    let standbys = layout.addresses(Role::Standby {
+        names_standbys: false,
+    });
+    if !standbys.is_empty() {
+        report.warn(
+            Check::Replication,
+            format!(
+                "{} has no synchronous_standby_names, so after its promotion, a failback can lose \
+                 confirmed orders",
+                standbys.join(", ")
+            ),
+            "set it on every host, unless your failover manager does that at the promotion",
+        );
+    }
 }
 
 fn check_cluster(settings: &Settings, report: &mut Report) {

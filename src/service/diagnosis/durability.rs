@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flashlock_lock::redis::Master;
+use flashlock_lock::redis::{self as lock_redis, Master};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, RedisResult};
 use sqlx::{AnyConnection, Connection, Executor};
 use tokio::time::timeout;
 
-use crate::store::{Connector, Dialect, MultiWriter, text};
+use crate::store::{CONNECTED_STANDBYS, Connector, Dialect, MultiWriter, text};
 
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(5);
 const REDIS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -23,17 +23,13 @@ const POSTGRES: &str = r#"
         current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
         (SELECT NULLIF(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user AND NOT rolsuper),
         (SELECT NULLIF(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))::text
+    UNION ALL SELECT 'shared_storage', 'Aurora' WHERE to_regproc('aurora_version') IS NOT NULL
+    UNION ALL SELECT 'shared_storage', 'Neon' WHERE current_setting('neon.timeline_id', true) <> ''
+        AND current_setting('synchronous_standby_names') = 'walproposer'
     UNION ALL SELECT 'in_recovery', pg_is_in_recovery()::text
     UNION ALL SELECT 'standbys', count(*)::text FROM pg_stat_replication
     WHERE application_name <> 'pg_basebackup' AND NOT EXISTS
         (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"#;
-/// The clients that can acknowledge a commit, including logical subscribers. Without `pg_monitor`, the
-/// state is NULL, so a standby that is still catching up cannot be left out.
-const POSTGRES_STANDBYS: &str = "
-    SELECT application_name FROM pg_stat_replication
-    WHERE CASE WHEN state IS NULL THEN application_name <> 'pg_basebackup'
-        ELSE state IN ('streaming', 'stopping') AND flush_lsn IS NOT NULL END
-    ORDER BY 1";
 const MYSQL: &str = "
     SHOW VARIABLES WHERE Variable_name IN ('version', 'innodb_flush_log_at_trx_commit',
         'log_bin', 'sync_binlog', 'read_only', 'innodb_read_only', 'binlog_format',
@@ -45,13 +41,12 @@ const MYSQL: &str = "
 const SQLITE: &str = "
     SELECT 'version' AS Variable_name, sqlite_version() AS Value
     UNION ALL SELECT 'synchronous', CAST(synchronous AS TEXT) FROM pragma_synchronous";
-const REDIS_FIELDS: [&str; 9] = [
+const REDIS_FIELDS: [&str; 8] = [
     "maxmemory",
     "used_memory",
     "redis_version",
     "run_id",
     "role",
-    "connected_slaves",
     "cluster_enabled",
     "aof_enabled",
     "maxmemory_policy",
@@ -111,13 +106,13 @@ pub async fn of_database(url: &str) -> Settings {
 pub async fn of_redis(server: &Master) -> Settings {
     let query = async {
         let mut connection = connect_redis(server).await?;
-        let mut values = read_redis(&mut connection).await?.values;
+        let mut settings = read_redis(&mut connection).await?;
         let config: RedisResult<BTreeMap<String, String>> = redis::cmd("CONFIG")
             .arg(&["GET", "appendfsync"])
             .query_async(&mut connection)
             .await;
-        values.extend(config.unwrap_or_default());
-        RedisResult::Ok(Settings::unclassified(values).classify_redis())
+        settings.values.extend(config.unwrap_or_default());
+        RedisResult::Ok(settings.classify_redis())
     };
     query.await.unwrap_or_default()
 }
@@ -180,7 +175,7 @@ pub(super) async fn read_database(
         let blocked = sqlx::raw_sql(dialect.blocked_commits());
         settings.has_blocked_commits = !connection.fetch_all(blocked).await?.is_empty();
         if dialect == Dialect::Postgres {
-            let standbys = sqlx::raw_sql(POSTGRES_STANDBYS);
+            let standbys = sqlx::raw_sql(CONNECTED_STANDBYS);
             for row in connection.fetch_all(standbys).await? {
                 settings.standbys.push(text(&row, "application_name")?);
             }
@@ -209,13 +204,25 @@ impl Settings {
             .filter_map(|line| line.split_once(':'))
             .filter(|(name, _)| REDIS_FIELDS.contains(name))
             .map(|(name, value)| (name.to_string(), value.to_string()));
-        Self::unclassified(values.collect()).classify_redis()
+        let mut settings = Self::unclassified(values.collect()).classify_redis();
+        settings.replication = match lock_redis::Replication::of_master(info) {
+            Some(master) if master.online == 0 => Replication::None,
+            None if settings.get("role").is_none() => Replication::Unknown,
+            Some(_) | None => Replication::Asynchronous,
+        };
+        settings
     }
 
     pub(super) fn is_mariadb(&self) -> bool {
         self.version
             .as_ref()
             .is_some_and(|it| it.contains("MariaDB"))
+    }
+
+    /// Returns the hosted product, if a commit waits for storage that outlives the server and that its
+    /// standbys share. Neither `fsync` nor a standby matters then.
+    pub(super) fn shared_storage(&self) -> Option<&str> {
+        self.get("shared_storage")
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
@@ -262,7 +269,7 @@ impl Settings {
 
     fn classify_postgres(mut self) -> Self {
         self.durability = match (self.get("fsync"), self.get("synchronous_commit")) {
-            (Some("off"), _) => Durability::Memory,
+            (Some("off"), _) if self.shared_storage().is_none() => Durability::Memory,
             (_, Some("off")) => Durability::Second,
             (Some(_), Some(_)) => Durability::Fsync,
             _ => Durability::Unknown,
@@ -310,10 +317,6 @@ impl Settings {
             (Some(_), Some("always")) => Durability::Fsync,
             (Some(_), Some("everysec")) => Durability::Second,
             _ => Durability::Unknown,
-        };
-        self.replication = match self.get("role") {
-            Some("slave") => Replication::Asynchronous,
-            _ => self.replication_by_count("connected_slaves"),
         };
         self
     }

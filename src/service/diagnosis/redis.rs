@@ -12,6 +12,7 @@ use super::data_loss::{self, Consequence};
 use super::durability::{Replication, Settings, connect_redis, read_redis};
 use super::monitor::{Probe, ProbeResult};
 use super::report::{Check, Report, Status};
+use crate::gate::{Replicas, SHARDS, replicas_key};
 use crate::sink::{STREAM, STREAM_ENTRY_BYTES};
 
 const GRANT: &str = "grant the ACL rules in docs/deployment.md";
@@ -53,6 +54,8 @@ pub struct RedisProbe {
     pub usage: RedisUse,
     /// The most entries of the event stream, if events go there.
     pub stream_max: Option<u64>,
+    /// The number of replicas that a write must reach, if the options fix it.
+    pub fixed_replicas: Option<u8>,
     pub accepts_data_loss: bool,
 }
 
@@ -94,7 +97,8 @@ impl RedisProbe {
         report.pass(Check::Connectivity, "connected");
         report.version(settings.version.as_deref(), minimum::REDIS);
         self.check_durability(&settings, report);
-        self.check_replication(&settings, report);
+        let replicas = self.read_replicas(connection, &settings).await;
+        self.check_replication(&settings, replicas.as_ref(), report);
         self.check_topology(&settings, report);
         if settings.get("role") != Some("slave") {
             self.check_permissions(connection, report).await?;
@@ -225,14 +229,18 @@ impl RedisProbe {
         Ok(())
     }
 
-    fn check_durability(&self, settings: &Settings, report: &mut Report) {
-        let has_queues =
-            self.usage != RedisUse::RedlockNode && settings.get("role") != Some("slave");
-        let consequence = match self.stream_max {
+    fn consequence(&self) -> Consequence {
+        match self.stream_max {
             _ if self.accepts_data_loss => Consequence::Accepted,
             Some(_) => Consequence::RefusesAll,
             None => Consequence::RefusesAsync,
-        };
+        }
+    }
+
+    fn check_durability(&self, settings: &Settings, report: &mut Report) {
+        let has_queues =
+            self.usage != RedisUse::RedlockNode && settings.get("role") != Some("slave");
+        let consequence = self.consequence();
 
         let check = Check::Durability;
         let risk = data_loss::in_eviction(settings).filter(|_| has_queues);
@@ -256,10 +264,47 @@ impl RedisProbe {
         }
     }
 
-    fn check_replication(&self, settings: &Settings, report: &mut Report) {
+    /// Reads a master's replicas as a purchase does. A cluster's node redirects the keys of the others.
+    async fn read_replicas(
+        &self,
+        connection: &mut MultiplexedConnection,
+        settings: &Settings,
+    ) -> Option<Replicas> {
+        if self.fixed_replicas == Some(0) || settings.get("role") != Some("master") {
+            return None;
+        }
+        for shard in 0..SHARDS {
+            let key = replicas_key(settings.is_on("cluster_enabled"), shard);
+            match Replicas::read(connection, &key, self.fixed_replicas).await {
+                Err(error) if error.redirect_node().is_some() => {}
+                read => return read.ok(),
+            }
+        }
+        None
+    }
+
+    fn check_replication(
+        &self,
+        settings: &Settings,
+        replicas: Option<&Replicas>,
+        report: &mut Report,
+    ) {
         let check = Check::Replication;
         if settings.get("role") == Some("slave") && self.usage != RedisUse::ClusterNode {
             return report.fail(check, "it is a read-only replica", "connect to the master");
+        }
+        if let Some(risk) = replicas.and_then(data_loss::in_wait) {
+            return risk.add_to(report, self.consequence());
+        }
+        if let Some(missing) = replicas.and_then(|it| it.missing.as_ref()) {
+            let problem = format!(
+                "async purchases and stream events stop, because {}",
+                missing.problem
+            );
+            return match self.stream_max {
+                Some(_) => report.fail(check, problem, &missing.remedy),
+                None => report.warn(check, problem, &missing.remedy),
+            };
         }
         match (settings.replication, self.usage) {
             (Replication::None, _) => report.pass(check, "no replica is connected"),

@@ -6,7 +6,6 @@ use futures::future::select_ok;
 use sqlx::{AnyConnection, Connection, Executor};
 use tokio::time::timeout;
 
-use super::report::{Check, Report};
 use crate::store::{Dialect, text};
 use crate::tls::DatabaseUrl;
 
@@ -25,19 +24,18 @@ const PRODUCTS: [(&str, &str); 5] = [
     ("cockroachdb", "CockroachDB"),
     ("-yb-", "YugabyteDB"),
 ];
-const REMEDY: &str = "use PostgreSQL, MariaDB or MySQL; see docs/deployment.md";
 
 /// A database on which the service's guarantees have not been tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UntestedDatabase {
-    product: &'static str,
+pub(crate) struct UntestedDatabase {
+    pub product: &'static str,
 }
 
 impl UntestedDatabase {
     /// Identifies the first host of `url` that responds. Returns `None` if none does.
     ///
     /// It connects without the service's session settings, which such a database may reject.
-    pub async fn detect(url: &str) -> Option<Self> {
+    pub(crate) async fn detect(url: &str) -> Option<Self> {
         let dialect = Dialect::of_url(url);
         if dialect == Dialect::Sqlite {
             return None;
@@ -80,22 +78,6 @@ impl UntestedDatabase {
             .into_iter()
             .find(|(marker, _)| version.contains(*marker))
             .map(|(_, product)| Self { product })
-    }
-
-    /// Adds the warning to `report`, as the result of its version check.
-    pub fn add_warning(self, report: &mut Report) {
-        report.warn(Check::Version, self.problem(), REMEDY);
-    }
-
-    pub(crate) fn log_warning(self) {
-        tracing::warn!("{}: {REMEDY}", self.problem());
-    }
-
-    fn problem(self) -> String {
-        format!(
-            "the database is {}, on which flashlock's guarantees are untested, so it may oversell",
-            self.product
-        )
     }
 }
 

@@ -8,19 +8,56 @@ use super::error::{ProblemType, Refusal};
 pub(crate) enum PurchaseOutcome {
     Booked,
     Accepted,
+    /// The replay of an order that is still queued.
+    AcceptedAgain,
     Replayed,
-    Refused { problem: ProblemType, status: u16 },
+    /// The caller had closed its connection before the response.
+    Abandoned,
+    Refused {
+        problem: ProblemType,
+        status: u16,
+    },
 }
 
 impl PurchaseOutcome {
     /// The number of different outcomes.
-    pub(crate) const COUNT: usize = Refusal::VARIANTS.len() + 3;
+    pub(crate) const COUNT: usize = Refusal::VARIANTS.len() + 5;
+
+    /// Returns every outcome that a purchase of an existing activity can have.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let refusals = [
+            (ProblemType::InvalidRequest, 400),
+            (ProblemType::SoldOut, 409),
+            (ProblemType::AlreadyPurchased, 409),
+            (ProblemType::ActivityNotOpen, 409),
+            (ProblemType::ActivityEnded, 410),
+            (ProblemType::IdempotencyKeyReused, 422),
+            (ProblemType::Limited, 429),
+            (ProblemType::Internal, 500),
+            (ProblemType::ActivityPaused, 503),
+            (ProblemType::Busy, 503),
+            (ProblemType::OutcomeUnknown, 503),
+            (ProblemType::Unavailable, 503),
+            (ProblemType::Conflict, 503),
+        ];
+        let others = [
+            Self::Booked,
+            Self::Accepted,
+            Self::AcceptedAgain,
+            Self::Replayed,
+            Self::Abandoned,
+        ];
+        let refusals = refusals.map(|(problem, status)| Self::Refused { problem, status });
+        others.into_iter().chain(refusals)
+    }
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Booked => "booked",
             Self::Accepted => "accepted",
+            Self::AcceptedAgain => "accepted-again",
             Self::Replayed => "replayed",
+            Self::Abandoned => "abandoned",
             Self::Refused { problem, .. } => Refusal::VARIANTS[problem as usize],
         }
     }
@@ -29,8 +66,10 @@ impl PurchaseOutcome {
     pub(crate) fn status(self) -> u16 {
         match self {
             Self::Booked => 201,
-            Self::Accepted => 202,
+            Self::Accepted | Self::AcceptedAgain => 202,
             Self::Replayed => 200,
+            // No response has this status. nginx logs it for such a request.
+            Self::Abandoned => 499,
             Self::Refused { status, .. } => status,
         }
     }
@@ -40,8 +79,10 @@ impl PurchaseOutcome {
         match self {
             Self::Booked => 0,
             Self::Accepted => 1,
-            Self::Replayed => 2,
-            Self::Refused { problem, .. } => 3 + problem as usize,
+            Self::AcceptedAgain => 2,
+            Self::Replayed => 3,
+            Self::Abandoned => 4,
+            Self::Refused { problem, .. } => 5 + problem as usize,
         }
     }
 }

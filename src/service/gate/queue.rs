@@ -198,7 +198,7 @@ impl Queue {
     pub(crate) async fn replicated(
         &self,
         orders: &[Arc<NewOrder>],
-        replicas: u8,
+        replicas: usize,
     ) -> RedisResult<Vec<bool>> {
         let barrier = format!("flashlock:{{{}}}:barrier", shard(self.gate.activity));
         let mut pipeline = pipe();
@@ -208,11 +208,11 @@ impl Queue {
 
         // WAIT would block the other users of the shared connection.
         let mut connection = self.gate.redis.take_own();
-        let (entries, copies): (Vec<Option<String>>, u64) =
+        let (entries, copies): (Vec<Option<String>>, usize) =
             pipeline.query_async(&mut connection).await?;
         self.gate.redis.give_back(connection);
 
-        let is_replicated = copies >= u64::from(replicas);
+        let is_replicated = copies >= replicas;
         Ok(entries
             .iter()
             .map(|entry| is_replicated && entry.is_some())

@@ -14,6 +14,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use super::extract::AppState;
 use super::monitoring::MonitoringAccess;
 use crate::domain::error::Refusal;
+use crate::domain::order::{REFUND_REASON, SOLD_OUT_REASON};
 use crate::metric;
 
 /// The buckets range from an in-memory check to the deadline of a request.
@@ -55,7 +56,17 @@ fn set_initial_values() {
     counter!(metric::FENCE_GENERATIONS).absolute(0);
     counter!(metric::RATE_LIMIT_FALLBACKS).absolute(0);
     counter!(metric::GATE_FALLBACKS).absolute(0);
+    counter!(metric::FENCE_REFUSALS).absolute(0);
+    for reason in ["user", "timeout", REFUND_REASON, SOLD_OUT_REASON] {
+        counter!(metric::ORDERS_CLOSED, "reason" => reason).absolute(0);
+    }
+    for result in ["delivered", "refused", "unreachable"] {
+        counter!(metric::EVENT_DELIVERIES, "result" => result).absolute(0);
+    }
     let _registered = histogram!(metric::GATE_DRIFT_UNITS);
+    for queue in ["booking", "look", "admission", "consumer", "payment"] {
+        let _registered = histogram!(metric::BATCH_ORDERS, "queue" => queue);
+    }
 }
 
 /// Installs the recorder on the first call. Whatever is recorded before that is lost.
@@ -100,6 +111,7 @@ pub(super) async fn read(
         gauge!(metric::JOB_STALLED, "name" => name).set(u8::from(is_stalled));
     }
     gauge!(metric::DURABILITY_ALARMS).set(app.durability_alarms().len() as f64);
+    gauge!(metric::ACTIVITIES_UNSERVABLE).set(app.unservable_alarms().len() as f64);
     gauge!(metric::UNREADABLE_ROWS).set(app.store.unreadable_rows().len() as f64);
     Ok((
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],
@@ -153,9 +165,9 @@ impl RouteLatency {
         }
     }
 
-    pub(super) fn record(&self, status: StatusCode, elapsed: Duration) {
+    /// Returns the histogram of a status, which is exported from then on.
+    pub(super) fn of(&self, status: StatusCode) -> &Histogram {
         self.by_status[usize::from(status.as_u16())]
             .get_or_init(|| latency(self.route.to_string(), self.method, status))
-            .record(elapsed);
     }
 }

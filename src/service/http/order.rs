@@ -106,7 +106,7 @@ pub(super) async fn buy(app: &App, order: NewOrder) -> Response {
         Ok(Outcome::Booked(order)) => {
             (StatusCode::CREATED, location(), Json(order)).into_response()
         }
-        Ok(Outcome::Accepted(order)) => {
+        Ok(Outcome::Accepted(order) | Outcome::AcceptedAgain(order)) => {
             (StatusCode::ACCEPTED, location(), Json(order)).into_response()
         }
         Ok(Outcome::Replayed(order)) => {

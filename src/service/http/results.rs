@@ -61,7 +61,7 @@ pub(super) async fn count_shed_purchase(
         && let Some(refusal @ Refusal::Busy { cause }) = response.extensions().get()
         && matches!(cause, BusyCause::RequestLimit)
     {
-        app.count_early_refusal(activity, refusal, arrived_at.elapsed());
+        app.count_early_refusal(activity, refusal.into(), arrived_at.elapsed());
     }
     response
 }

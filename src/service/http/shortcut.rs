@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Bytes;
-use axum::http::{Method, Request};
+use axum::http::{Method, Request, StatusCode};
 use axum::response::Response;
 use uuid::Uuid;
 
@@ -21,6 +21,16 @@ use crate::auth::Scope;
 use crate::import::OrderIds;
 
 const ROUTE: &str = "/v1/activities/{id}/orders";
+/// The usual responses, whose series exist before the first sale.
+const STATUSES: [StatusCode; 7] = [
+    StatusCode::OK,
+    StatusCode::CREATED,
+    StatusCode::ACCEPTED,
+    StatusCode::CONFLICT,
+    StatusCode::GONE,
+    StatusCode::TOO_MANY_REQUESTS,
+    StatusCode::SERVICE_UNAVAILABLE,
+];
 
 pub(crate) struct Shortcut {
     app: Arc<App>,
@@ -32,11 +42,15 @@ pub(crate) struct Shortcut {
 impl Shortcut {
     /// `access` must be the router's, so that both share its concurrency limits.
     pub(crate) fn new(app: Arc<App>, access: Arc<Access>, order_ids: OrderIds) -> Self {
+        let latency = RouteLatency::new(ROUTE, "POST");
+        for status in STATUSES {
+            latency.of(status);
+        }
         Self {
             app,
             access,
             order_ids,
-            latency: RouteLatency::new(ROUTE, "POST"),
+            latency,
         }
     }
 
@@ -51,7 +65,7 @@ impl Shortcut {
             .ok()?;
 
         let response = order::buy(&self.app, order).await;
-        self.latency.record(response.status(), started.elapsed());
+        self.latency.of(response.status()).record(started.elapsed());
         Some(response)
     }
 }

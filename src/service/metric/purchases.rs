@@ -18,13 +18,27 @@ static SERIES: [[OnceLock<Series>; PurchaseOutcome::COUNT]; StrategyKind::VARIAN
     [const { [const { OnceLock::new() }; PurchaseOutcome::COUNT] }; StrategyKind::VARIANTS.len()];
 
 pub(crate) fn count_purchase(strategy: StrategyKind, outcome: PurchaseOutcome, latency: Duration) {
-    let series = SERIES[strategy as usize][outcome.index()].get_or_init(|| {
+    let series = series(strategy, outcome);
+    series.count.increment(1);
+    series.duration.record(latency);
+}
+
+/// Exports a strategy's series before their first sample, which PromQL's `rate` would otherwise miss.
+pub(crate) fn register_strategy(strategy: StrategyKind) {
+    for outcome in PurchaseOutcome::all() {
+        series(strategy, outcome);
+    }
+    for name in [super::LOCK_WAIT_SECONDS, super::LOCK_HOLD_SECONDS] {
+        let _registered = histogram!(name, "strategy" => <&str>::from(strategy));
+    }
+}
+
+fn series(strategy: StrategyKind, outcome: PurchaseOutcome) -> &'static Series {
+    SERIES[strategy as usize][outcome.index()].get_or_init(|| {
         let labels = [("strategy", strategy.into()), ("outcome", outcome.name())];
         Series {
             count: counter!(super::PURCHASES, &labels),
             duration: histogram!(super::PURCHASE_DURATION_SECONDS, &labels),
         }
-    });
-    series.count.increment(1);
-    series.duration.record(latency);
+    })
 }

@@ -110,12 +110,12 @@ impl Appender {
             delivered,
             error: SendError::new(Failure::Overloaded, cause),
         };
+        let required = self.replicas.required().await?;
         // Each attempt would add a duplicate to the stream.
         if let Some(shortfall) = self.replicas.shortfall() {
             return Ok(refuse(0, shortfall));
         }
 
-        let required = self.replicas.required().await?;
         let mut request = pipe();
         request
             .cmd("EVAL")
@@ -127,8 +127,8 @@ impl Appender {
             request.query_async::<(_,)>(&mut self.redis).await?.0
         } else {
             request.cmd("WAIT").arg((required, REPLICATION_WAIT_MS));
-            let (reply, copies): (_, u64) = request.query_async(&mut self.redis).await?;
-            if copies < required.into() {
+            let (reply, copies): (_, usize) = request.query_async(&mut self.redis).await?;
+            if copies < required {
                 let cause = format!("only {copies} of {required} replicas of Redis have the event");
                 return Ok(refuse(0, cause));
             }

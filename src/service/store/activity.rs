@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
-use super::{Decoder, Statement, Store, Tx, Workload, json, parse, text, time};
+use super::{Decoder, Dialect, Statement, Store, Tx, Workload, json, parse, text, time};
 use crate::domain::activity::{Activity, ActivityState};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
@@ -84,8 +84,8 @@ impl Store {
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, \
-            min_reader_version, gate, deduct, key_suffix, name, terms) \
-            VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+            min_reader_version, gate, deduct, key_suffix, name, terms, expects_orders_after) \
+            VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, {now} - 1)";
         let insert = self
             .dialect
             .sql(insert)
@@ -157,9 +157,12 @@ impl Store {
 
     /// Sets the state. Returns `false` if the activity has been closed, which is permanent.
     pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, Refusal> {
-        let update = self
-            .dialect
-            .sql("UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'");
+        let update = self.dialect.sql(match state {
+            ActivityState::Paused => "UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'",
+            ActivityState::Open | ActivityState::Closed => {
+                "UPDATE activity SET state = ?, has_lost_orders = 0 WHERE id = ? AND state <> 'CLOSED'"
+            }
+        });
         let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
         let is_updated = tx
             .update_activity(id, update.bind(state.to_string()).bind(id.to_string()))
@@ -196,6 +199,17 @@ impl Store {
         Ok(self.decode_readable(&WATCHED, &self.rows(select.bind(READER_VERSION)).await?))
     }
 
+    /// Returns the activities that are paused because the database has lost some of their orders.
+    pub(crate) async fn paused_for_lost_orders(&self) -> Result<Vec<Uuid>, Refusal> {
+        let select = "SELECT id FROM activity \
+            WHERE settled_at IS NULL AND state = 'PAUSED' AND has_lost_orders = 1";
+        let rows = self.rows(self.dialect.sql(select)).await?;
+        Ok(rows
+            .iter()
+            .filter_map(|row| parse(row, "id").ok())
+            .collect())
+    }
+
     /// Returns whether any activity has yet to open, to end or to be settled.
     pub(crate) async fn has_unsettled_activity(&self) -> Result<bool, Refusal> {
         let select = "SELECT id FROM activity WHERE settled_at IS NULL LIMIT 1";
@@ -227,23 +241,30 @@ impl Tx {
         if self.execute(update).await? == 0 {
             return Ok(false);
         }
-        for (table, key) in [("activity_sku", "sku"), ("stock_bucket", "sku, bucket")] {
-            // An UPDATE alone locks the rows in no particular order, which could deadlock.
-            let lock = self.dialect.sql(&format!(
-                "SELECT version FROM {table} WHERE activity_id = ? ORDER BY {key} {}",
-                self.dialect.for_update(table)
-            ));
-            self.rows(lock.bind(id.to_string())).await?;
-
-            let copy = self.dialect.sql(&format!(
-                "UPDATE {table} SET sells_until = (SELECT CASE state WHEN 'OPEN' THEN closes_at \
-                 ELSE 0 END FROM activity WHERE id = ?) WHERE activity_id = ?"
-            ));
-            self.execute(copy.bind(id.to_string()).bind(id.to_string()))
-                .await?;
+        for statement in copy_end_of_selling(self.dialect, id) {
+            self.execute(statement).await?;
         }
         Ok(true)
     }
+}
+
+/// Returns the statements that copy an activity's end of selling to its stock rows.
+pub(super) fn copy_end_of_selling(dialect: Dialect, id: Uuid) -> Vec<Statement> {
+    let mut statements = Vec::new();
+    for (table, key) in [("activity_sku", "sku"), ("stock_bucket", "sku, bucket")] {
+        // An UPDATE alone locks the rows in no particular order, which could deadlock.
+        let lock = dialect.sql(&format!(
+            "SELECT version FROM {table} WHERE activity_id = ? ORDER BY {key} {}",
+            dialect.for_update(table)
+        ));
+        let copy = dialect.sql(&format!(
+            "UPDATE {table} SET sells_until = (SELECT CASE state WHEN 'OPEN' THEN closes_at \
+             ELSE 0 END FROM activity WHERE id = ?) WHERE activity_id = ?"
+        ));
+        statements.push(lock.bind(id.to_string()));
+        statements.push(copy.bind(id.to_string()).bind(id.to_string()));
+    }
+    statements
 }
 
 fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {

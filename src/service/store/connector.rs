@@ -2,10 +2,11 @@
 
 mod failover;
 mod lock_table;
+mod pooler;
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -73,6 +74,8 @@ struct ServerState {
     /// Increases when the connections that are open have to be replaced.
     generation: AtomicU64,
     write_failures: WriteFailures,
+    /// Whether the server has been checked for a pooler that the URL does not declare.
+    is_checked_for_pooler: AtomicBool,
 }
 
 impl Connector {
@@ -98,6 +101,10 @@ impl Connector {
     pub(crate) fn accepting_data_loss(mut self, accepts: bool) -> Self {
         self.accepts_data_loss = accepts;
         self
+    }
+
+    pub(super) fn accepts_data_loss(&self) -> bool {
+        self.accepts_data_loss
     }
 
     /// Returns whether sessions raise PostgreSQL's `synchronous_commit`.
@@ -335,10 +342,38 @@ impl Connector {
             let mut connection = AnyConnection::connect(&host.url)
                 .await
                 .map_err(explain_tls)?;
+            self.refuse_undeclared_pooler(&mut connection, host).await?;
             self.prepare(&mut connection).await?;
             Ok(connection)
         })
         .await
+    }
+
+    /// Runs on the first connection, before any session has received a setting.
+    async fn refuse_undeclared_pooler(
+        &self,
+        connection: &mut AnyConnection,
+        host: &DatabaseHost,
+    ) -> Result<(), Error> {
+        let is_checked = &self.server.is_checked_for_pooler;
+        if self.dialect != Dialect::Postgres
+            || self.is_behind_pooler()
+            || is_checked.load(Ordering::Relaxed)
+        {
+            return Ok(());
+        }
+        match pooler::shares_sessions(connection, &host.url).await {
+            Ok(true) => {
+                let remedy = "the server is a pooler in transaction mode, such as PgBouncer; add \
+                    ?pgbouncer=true to the URL";
+                return Err(Error::InvalidArgument(remedy.to_string()));
+            }
+            // A server that has no second connection left, or lacks the functions, is no such pooler.
+            Ok(false) | Err(Error::Database(_)) => {}
+            Err(error) => return Err(error),
+        }
+        is_checked.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Makes a new session independent of the server's defaults.

@@ -1,5 +1,6 @@
 //! The connection pool. Every wait for a connection has a deadline.
 
+mod confirmed;
 mod connection;
 
 use std::fs::OpenOptions;
@@ -14,6 +15,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AnyConnection, Connection as _};
 use tokio::time::sleep;
 
+use self::confirmed::ConfirmedOrders;
 pub(super) use self::connection::Connection;
 pub use self::connection::STATEMENT_MAX;
 use super::connector::{CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within};
@@ -36,6 +38,7 @@ pub(super) struct Pool {
     pub(super) connector: Connector,
     idle: IdleList,
     pub(super) places: Places,
+    pub(super) confirmed: Arc<ConfirmedOrders>,
     /// Whether the last health check found commits that wait for a replica.
     are_commits_blocked: Arc<AtomicBool>,
 }
@@ -59,6 +62,8 @@ struct Session {
     /// The connector's generation when the connection was opened.
     generation: u64,
     opened_at: Instant,
+    /// Whether its server has been checked for the confirmed orders.
+    is_checked: bool,
 }
 
 /// Creates the database file, if it is missing, so that only its owner can read it.
@@ -81,19 +86,24 @@ pub(super) fn create_sqlite_file(url: &str) -> Result<(), sqlx::Error> {
 
 impl Pool {
     /// Allows `size` connections, and a spare one for [`Self::ping`].
-    pub(super) async fn connect(connector: Connector, size: u32) -> Result<Self, sqlx::Error> {
+    pub(super) async fn connect(
+        connector: Connector,
+        dialect: Dialect,
+        size: u32,
+    ) -> Result<Self, sqlx::Error> {
         let idle = IdleList::default();
         idle.push(Session::new(connector.connect().await?, &connector));
         Ok(Self {
             connector,
             idle,
             places: Places::new(size as usize),
+            confirmed: Arc::new(ConfirmedOrders::new(dialect)),
             are_commits_blocked: Arc::default(),
         })
     }
 
-    /// Returns a connection. If the server refuses a new one because of its limit, this waits for one
-    /// that is in use.
+    /// Returns a connection whose server has been checked for the confirmed orders. If the server refuses
+    /// a new one because of its limit, this waits for one that is in use.
     pub(super) async fn get(&self) -> Result<Connection, Refusal> {
         let started = Instant::now();
         loop {
@@ -107,7 +117,14 @@ impl Pool {
                         drop(permit);
                     });
                 }
-                session => return self.lend(session, place),
+                session => {
+                    let mut connection = self.lend(session, place)?;
+                    if !connection.is_checked() {
+                        Box::pin(self.confirmed.check(&mut connection)).await?;
+                        connection.mark_checked();
+                    }
+                    return Ok(connection);
+                }
             }
         }
     }
@@ -215,6 +232,7 @@ impl Session {
             connection,
             generation: connector.generation(),
             opened_at: Instant::now(),
+            is_checked: false,
         }
     }
 }

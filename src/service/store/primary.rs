@@ -1,18 +1,22 @@
 //! Chooses the primary among the hosts of a PostgreSQL URL.
 //!
-//! An old primary that starts again after a failover accepts writes, and would sell its stock a second
-//! time. A promotion starts a new timeline, so only a server on the newest known timeline qualifies.
+//! Two servers that accept writes would each sell the whole stock. A server that commits with its
+//! synchronous standby is the primary, because a restored backup or a promoted drill has none. Without
+//! such a server, it is the one on the newest known timeline, because a promotion starts a new one.
 
 use std::collections::HashMap;
 use std::time::Instant;
 
 use sqlx::{AnyConnection, Error, Executor, Row};
 
+use super::dialect::Dialect;
+use super::standby::{CONNECTED_STANDBYS, Requirement};
 use super::text;
 
 const STATE: &str = "
     SELECT extract(epoch FROM pg_postmaster_start_time())::text AS started_at,
-        current_setting('transaction_read_only') AS read_only";
+        current_setting('transaction_read_only') AS read_only,
+        current_setting('synchronous_standby_names') AS standby_names";
 /// A primary's control file lags until its first checkpoint, but the name of its WAL file does not.
 const TIMELINE: &str = "
     SELECT (pg_control_system()).system_identifier::text AS cluster,
@@ -29,6 +33,10 @@ pub(crate) struct Server {
     /// The start time in microseconds. It identifies a server that several addresses lead to.
     pub started_at: String,
     pub is_writable: bool,
+    /// Its `synchronous_standby_names`, which is empty unless its commits wait for a standby.
+    standby_names: String,
+    /// Whether it accepts writes, has the standbys that they wait for, and no commit is stuck on them.
+    commits_with_standby: bool,
     /// `None` if it was not read, or if the server hides it.
     timeline: Option<Timeline>,
 }
@@ -60,8 +68,8 @@ pub(super) struct Primary {
 #[derive(Debug, Default)]
 pub(super) struct Election {
     hosts: Vec<Host>,
-    /// The newest timeline that each cluster was ever seen on. It keeps this process from returning to
-    /// the old primary while the new one is down.
+    /// The newest timeline that each cluster was seen on since a server last committed with its standby.
+    /// It keeps this process from returning to the old primary while the new one is down.
     newest: HashMap<String, i64>,
     primary: Option<Primary>,
 }
@@ -80,20 +88,32 @@ pub struct Layout {
 /// The state of a server other than the primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    Standby,
-    /// It accepts writes, but on an older timeline.
-    OldPrimary,
+    Standby {
+        /// Whether its own commits would wait for a standby after a promotion.
+        names_standbys: bool,
+    },
+    Writable,
     Unreachable,
 }
 
+impl Layout {
+    /// Returns the addresses of the other servers that have `role`.
+    pub fn addresses(&self, role: Role) -> Vec<&str> {
+        let others = self.others.iter().filter(|(_, other)| *other == role);
+        others.map(|(address, _)| address.as_str()).collect()
+    }
+}
+
 impl Server {
-    /// Reads everything but the timeline.
+    /// Reads everything but the timeline and the connected standbys.
     pub(super) async fn identify(connection: &mut AnyConnection) -> Result<Self, Error> {
         let row = connection.fetch_all(sqlx::raw_sql(STATE)).await?.pop();
         let row = row.ok_or(Error::RowNotFound)?;
         Ok(Self {
             started_at: text(&row, "started_at")?,
             is_writable: text(&row, "read_only")? == "off",
+            standby_names: text(&row, "standby_names")?,
+            commits_with_standby: false,
             timeline: None,
         })
     }
@@ -102,6 +122,10 @@ impl Server {
     /// on its old one.
     pub(super) async fn read(connection: &mut AnyConnection) -> Result<Self, Error> {
         let mut server = Self::identify(connection).await?;
+        server.commits_with_standby = match server.read_standbys(connection).await {
+            Err(Error::Database(_hidden)) => false,
+            commits => commits?,
+        };
         let row = match connection.fetch_all(sqlx::raw_sql(TIMELINE)).await {
             Err(Error::Database(_hidden)) => return Ok(server),
             rows => rows?.pop().ok_or(Error::RowNotFound)?,
@@ -112,6 +136,24 @@ impl Server {
         });
         Ok(server)
     }
+
+    /// A standby that is frozen or cut off stays connected for a minute, but blocks the commits.
+    async fn read_standbys(&self, connection: &mut AnyConnection) -> Result<bool, Error> {
+        let (true, Some(requirement)) = (self.is_writable, Requirement::parse(&self.standby_names))
+        else {
+            return Ok(false);
+        };
+        let rows = connection
+            .fetch_all(sqlx::raw_sql(CONNECTED_STANDBYS))
+            .await?;
+        let names = rows.iter().map(|row| text(row, "application_name"));
+        let connected = names.collect::<Result<Vec<_>, _>>()?;
+        if requirement.matching(&connected) < requirement.count {
+            return Ok(false);
+        }
+        let blocked = sqlx::raw_sql(Dialect::Postgres.blocked_commits());
+        Ok(connection.fetch_all(blocked).await?.is_empty())
+    }
 }
 
 impl Election {
@@ -120,6 +162,9 @@ impl Election {
     pub(super) fn update(&mut self, hosts: Vec<Host>, now: Instant) -> bool {
         self.hosts = hosts;
         let servers = self.hosts.iter().flat_map(|host| &host.server);
+        if servers.clone().any(|server| server.commits_with_standby) {
+            self.newest.clear();
+        }
         for timeline in servers.flat_map(|server| &server.timeline) {
             let newest = self.newest.entry(timeline.cluster.clone()).or_default();
             *newest = timeline.number.max(*newest);
@@ -159,15 +204,16 @@ impl Election {
         if is_tie(&candidates) {
             let addresses = candidates.iter().map(|(at, _)| &*self.hosts[*at].address);
             return format!(
-                "several hosts accept writes, and none has a newer timeline ({}); stop all but one",
+                "several hosts accept writes, and neither a synchronous standby nor a newer timeline \
+                 sets one apart ({}); stop all but one",
                 Vec::from_iter(addresses).join(", ")
             );
         }
         let states = self.hosts.iter().map(|host| {
             let state = match &host.server {
                 Ok(server) if server.is_writable => {
-                    "a failover has replaced this primary; to return to it anyway, stop the newer \
-                     servers and restart the service"
+                    "a failover has replaced this primary; it is used again once it has its \
+                     synchronous standby, or after a restart of the service without the newer servers"
                 }
                 Ok(_) => "the server is read-only",
                 Err(error) => error,
@@ -186,8 +232,10 @@ impl Election {
             let role = match &host.server {
                 _ if index == primary.index => return None,
                 Ok(server) if server.started_at == primary.server.started_at => return None,
-                Ok(server) if server.is_writable => Role::OldPrimary,
-                Ok(_) => Role::Standby,
+                Ok(server) if server.is_writable => Role::Writable,
+                Ok(server) => Role::Standby {
+                    names_standbys: !server.standby_names.is_empty(),
+                },
                 Err(_) => Role::Unreachable,
             };
             Some((host.address.clone(), role))
@@ -200,18 +248,27 @@ impl Election {
         })
     }
 
-    /// Returns the hosts that accept writes on the newest timeline, with their positions.
+    /// Returns the hosts that commit with their standbys, or else those that accept writes on the newest
+    /// timeline, with their positions.
     fn candidates(&self) -> Vec<(usize, &Server)> {
         let hosts = self.hosts.iter().enumerate();
-        hosts
-            .filter_map(|(index, host)| Some((index, host.server.as_ref().ok()?)))
-            .filter(|(_, server)| server.is_writable && !self.is_superseded(server))
-            .collect()
+        let mut servers = Vec::from_iter(
+            hosts.filter_map(|(index, host)| Some((index, host.server.as_ref().ok()?))),
+        );
+        if servers
+            .iter()
+            .any(|(_, server)| server.commits_with_standby)
+        {
+            servers.retain(|(_, server)| server.commits_with_standby);
+        } else {
+            servers.retain(|(_, server)| server.is_writable && !self.is_superseded(server));
+        }
+        servers
     }
 
     fn is_superseded(&self, server: &Server) -> bool {
         let timeline = server.timeline.as_ref();
-        timeline.is_some_and(|timeline| timeline.number < self.newest[&timeline.cluster])
+        timeline.is_some_and(|timeline| self.newest.get(&timeline.cluster) > Some(&timeline.number))
     }
 }
 
@@ -226,13 +283,15 @@ mod tests {
     use super::*;
 
     /// Parses hosts such as `a:rw:x1`: a server's name, its mode, and its cluster and timeline. `-` is
-    /// an unreachable host, and `?` a hidden timeline.
+    /// an unreachable host, `?` a hidden timeline, and the mode `sync` commits with a standby.
     fn hosts(text: &str) -> Vec<Host> {
         let host = |text: &str| {
             let server = match text.split(':').collect::<Vec<_>>()[..] {
                 [name, mode, timeline] => Ok(Server {
                     started_at: name.to_string(),
-                    is_writable: mode == "rw",
+                    is_writable: mode != "ro",
+                    standby_names: String::new(),
+                    commits_with_standby: mode == "sync",
                     timeline: timeline[1..].parse().ok().map(|number| Timeline {
                         cluster: timeline[..1].to_string(),
                         number,
@@ -276,7 +335,22 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_primary_is_never_chosen_again() {
+    fn a_server_that_commits_with_its_standby_beats_a_newer_timeline() {
+        assert_eq!(elect(&["a:sync:x1 b:ro:x1 c:rw:x2"]), [Some(0)]);
+        assert_eq!(elect(&["a:sync:x1 c:sync:x2"]), [None]);
+
+        let drill = [
+            "a:sync:x1 b:ro:x1",
+            "a:rw:x1 b:rw:x2",
+            "a:rw:x1 -",
+            "a:sync:x1 c:ro:x1",
+            "a:rw:x1 -",
+        ];
+        assert_eq!(elect(&drill), [Some(0), Some(1), Some(1), Some(0), Some(0)]);
+    }
+
+    #[test]
+    fn a_replaced_primary_without_a_standby_is_not_chosen_again() {
         let states = [
             "a:rw:x1 b:ro:x1",
             "- b:rw:x2",

@@ -24,19 +24,31 @@ const RECORD: Decoder<(Uuid, Option<StoredRecord>)> = Decoder {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Record {
-    /// Whether a release that keeps no records has created the activity.
-    pub began_late: bool,
+    /// Whether a release that keeps no records has created the activity, or a process that never stored
+    /// its last counts is no longer among the writers.
+    #[serde(rename = "began_late")]
+    pub has_gap: bool,
     pub processes: u64,
     /// The last share of each process that wrote recently, oldest first.
-    writers: Vec<ShareId>,
+    writers: Vec<LastShare>,
     pub tally: Tally,
 }
 
 /// Identifies one write of one process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct ShareId {
     pub process: u64,
     pub sequence: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct LastShare {
+    process: u64,
+    sequence: u64,
+    /// The time of the write, unless the process had become idle or was shutting down. A process that
+    /// is killed leaves this behind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    active_at_ms: Option<i64>,
 }
 
 pub(crate) struct StoredRecord {
@@ -56,19 +68,41 @@ pub(crate) struct RecordUpdate {
 
 impl Record {
     pub(crate) fn includes(&self, share: ShareId) -> bool {
-        self.writers.contains(&share)
+        let mut writers = self.writers.iter();
+        writers.any(|last| last.process == share.process && last.sequence == share.sequence)
     }
 
-    /// Merges a share whose clock is `offset_ms` behind the database's.
-    pub(crate) fn add(&mut self, share: ShareId, tally: &Tally, offset_ms: i64) {
-        let is_same_process = |writer: &ShareId| writer.process == share.process;
-        match self.writers.iter().position(is_same_process) {
+    pub(crate) fn has_writer(&self, process: u64) -> bool {
+        self.writers.iter().any(|last| last.process == process)
+    }
+
+    /// Returns whether a process that was serving the sale has stored nothing since `time_ms`.
+    pub(crate) fn has_silent_process(&self, time_ms: i64) -> bool {
+        let mut times = self.writers.iter().filter_map(|last| last.active_at_ms);
+        times.any(|active_at_ms| active_at_ms < time_ms)
+    }
+
+    /// Merges a share whose clock is `offset_ms` behind the database's. `active_at_ms` is the database's
+    /// time if the process will write again.
+    pub(crate) fn add(
+        &mut self,
+        share: ShareId,
+        tally: &Tally,
+        offset_ms: i64,
+        active_at_ms: Option<i64>,
+    ) {
+        let ShareId { process, sequence } = share;
+        match self.writers.iter().position(|last| last.process == process) {
             Some(index) => _ = self.writers.remove(index),
             None => self.processes += 1,
         }
-        self.writers.push(share);
+        self.writers.push(LastShare {
+            process,
+            sequence,
+            active_at_ms,
+        });
         if self.writers.len() > WRITERS_MAX {
-            self.writers.remove(0);
+            self.has_gap |= self.writers.remove(0).active_at_ms.is_some();
         }
         self.tally.merge(tally, offset_ms);
     }
@@ -145,7 +179,7 @@ impl Store {
 
     async fn begin_late_record(&self, activity: Uuid) -> Result<StoredRecord, Refusal> {
         let record = Record {
-            began_late: true,
+            has_gap: true,
             ..Record::default()
         };
         let insert = self.dialect.sql(INSERT).bind(activity.to_string());
@@ -229,8 +263,8 @@ mod tests {
                 process,
                 sequence: 1,
             };
-            record.add(share, &Tally::default(), 0);
-            record.add(survivor(process), &Tally::default(), 0);
+            record.add(share, &Tally::default(), 0, None);
+            record.add(survivor(process), &Tally::default(), 0, None);
             sizes.push(to_json(&record).len());
         }
         assert_eq!(record.processes, 2_001);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use flashlock_platform::files::trim_text;
 use tokio::time::timeout;
 
 use crate::tls::DatabaseUrl;
@@ -46,7 +47,7 @@ impl UrlFile {
 
         let mut state = self.lock();
         let url = match contents {
-            Ok(contents) => accept(&state.url, contents.trim()),
+            Ok(contents) => accept(&state.url, trim_text(&contents)),
             Err(error) => Err(format!("cannot be read ({error})")),
         };
         let alarm = url.as_ref().err().map(|problem| {

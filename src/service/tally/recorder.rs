@@ -39,7 +39,9 @@ impl Recorder {
                     tally.loser_latency_us.record(microseconds(latency));
                     tally.refusals.add(now_ms, 1);
                 }
-                PurchaseOutcome::Replayed => {}
+                PurchaseOutcome::AcceptedAgain
+                | PurchaseOutcome::Replayed
+                | PurchaseOutcome::Abandoned => {}
             }
         });
     }

@@ -1,9 +1,11 @@
 //! The speed of a sale is exact, because it comes from its orders.
 
+use flashlock_lab::Lab;
+use flashlock_lab::server::postgres::POSTGRES;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{results, timeline_sum};
+use super::{results, rush, timeline_sum};
 use crate::service::shop::{DATABASES, Shop, eventually, text};
 
 fn time_ms(time: &Value) -> i64 {
@@ -104,5 +106,27 @@ async fn a_large_sale_is_counted_exactly_in_a_bounded_timeline() {
             assert_eq!(speed["step_s"], 2, "{database}");
             assert_eq!(timeline_sum(&results, "orders"), 60_000, "{database}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn orders_are_counted_after_the_clock_of_the_database_has_stepped_back() {
+    let lab = Lab::of_process();
+    let postgres = lab
+        .start(&POSTGRES, &[lab.own_clock().unwrap()])
+        .await
+        .unwrap();
+    let shop = &Shop::open_on("", 1, "", &[flashlock_lab::option(&postgres)]).await;
+    let opens_at = json!({"opens_at": jiff::Timestamp::now()});
+    let activity = &shop.create("db-version", &[("tea", 20)], opens_at).await;
+
+    for (step, ahead_s) in [600, 540, 480, 0].into_iter().enumerate() {
+        postgres[0]
+            .sh(&format!("echo {ahead_s} >ahead_s"))
+            .await
+            .unwrap();
+        let orders = 5 * (step + 1);
+        rush(shop, activity, orders - 5..orders).await;
+        assert_eq!(results(shop, 0, activity).await["speed"]["orders"], orders);
     }
 }

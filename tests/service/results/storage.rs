@@ -23,6 +23,12 @@ async fn writes(shop: &Shop, activity: &str) -> i64 {
     .await
 }
 
+/// Waits until every process has made its last write.
+async fn wait_until_idle(shop: &Shop) {
+    let active = "SELECT COUNT(*) FROM activity_result WHERE record LIKE '%active_at%'";
+    eventually("the sale is idle", async || shop.number(active).await == 0).await;
+}
+
 async fn lock_records(shop: &Shop) -> Transaction<'static, Any> {
     let mut tx = shop.pool.begin().await.unwrap();
     sqlx::query(AssertSqlSafe("SELECT 1 FROM activity_result FOR UPDATE"))
@@ -79,6 +85,7 @@ async fn a_sale_without_purchases_has_zeros_and_costs_no_writes() {
 
     let order = shop.click(0, activity, "ann", "1", "tea").await.id();
     results_with(shop, activity, 1).await;
+    wait_until_idle(shop).await;
     let writes_before = writes(shop, activity).await;
     assert_eq!(shop.cancel(1, &order, "ann").await, "200 CLOSED");
     // No condition can show that nothing will be written, so this outlasts two steps of the job.
@@ -179,12 +186,44 @@ async fn orders_that_no_process_recorded_make_the_record_partial() {
     shop.number(end_writes).await;
     drop(lock);
 
-    shop.execute("UPDATE orders SET created_at = created_at - 60000")
-        .await;
+    // The callers retry, and their replays account for no order.
     shop.services[0].restart().await.unwrap();
+    rush(shop, activity, 0..3).await;
     let results = results(shop, 0, activity).await;
     assert_eq!(results["record"], "partial", "{results}");
     assert_eq!(results["speed"]["orders"], 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_stops_while_it_refuses_buyers_makes_the_record_partial() {
+    let shop = &Shop::open("postgres", 2, "").await;
+    let activity = &shop.create(STRATEGY, &[("tea", 1)], json!({})).await;
+    shop.buy_at(0, activity, "ann", "1", "tea").await;
+    let is = async |record| results(shop, 0, activity).await["record"] == record;
+    let refuse = async || {
+        let before = recorded_counts(&results(shop, 0, activity).await)
+            .into_values()
+            .sum::<u64>();
+        eventually("some refusals are stored", async || {
+            shop.click(1, activity, "bob", "1", "tea").await;
+            recorded_counts(&results(shop, 0, activity).await)
+                .into_values()
+                .sum::<u64>()
+                > before
+        })
+        .await;
+        shop.click(1, activity, "bob", "1", "tea").await;
+    };
+
+    // A frozen process stores its counts later, and a killed one never.
+    refuse().await;
+    shop.services[1].process.pause().await;
+    eventually("the record is partial", async || is("partial").await).await;
+    shop.services[1].process.resume();
+    eventually("the record is full", async || is("full").await).await;
+    refuse().await;
+    shop.services[1].process.kill();
+    eventually("the record is partial", async || is("partial").await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -56,10 +56,12 @@ async fn start_group() -> Vec<Node> {
 /// Asserts that both processes come to refuse a purchase from `activity`, and say why.
 async fn assert_advisory_is_refused(shop: &Shop, activity: &str, cluster: &str) {
     for service in 0..2 {
-        let response = shop.buy_at(service, activity, "late", "1", "tea").await;
-        assert_eq!(response, "400 invalid-request");
-        let detail = response.body["detail"].to_string();
-        assert!(detail.contains(cluster), "{detail}");
+        eventually("the purchase is refused", async || {
+            let response = shop.click(service, activity, "late", "1", "tea").await;
+            assert_eq!(response.status, 503, "{response:?}");
+            response == "503 unavailable" && shop.alarms(service).await.contains(cluster)
+        })
+        .await;
     }
 }
 

@@ -1,16 +1,17 @@
 //! The HAProxy and Prometheus configurations, and the Compose file.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use flashlock_lab::server::ServerKind;
 use flashlock_lab::server::flashlock::FLASHLOCK;
 use flashlock_lab::{Lab, Node};
-use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::load::Load;
+use crate::service::edge::{Service, refusal};
 use crate::service::shop::{Shop, eventually};
 
 const HAPROXY: ServerKind = ServerKind {
@@ -31,35 +32,6 @@ const PROMETHEUS: ServerKind = ServerKind {
     ask: "curl -fs http://$IP:8080/-/ready >/dev/null && echo healthy:yes",
     ..FLASHLOCK
 };
-
-/// Clients that buy continuously, and retry with the same key.
-#[derive(Default)]
-struct Load {
-    confirmed: AtomicUsize,
-    retried: AtomicUsize,
-    is_over: AtomicBool,
-}
-
-impl Load {
-    async fn run_client(&self, shop: &Shop, activity: &str) {
-        while !self.is_over.load(Ordering::Relaxed) {
-            let user = uuid::Uuid::new_v4().to_string();
-            let mut response = shop.click(0, activity, &user, "1", "tea").await;
-            if response.status >= 500 {
-                self.retried.fetch_add(1, Ordering::Relaxed);
-                response = shop.buy(0, activity, &user, "1", "tea").await;
-            }
-            assert_eq!(response.body["status"], "PENDING_PAYMENT", "{response:?}");
-            self.confirmed.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    async fn wait_for_progress(&self) {
-        let confirmed = || self.confirmed.load(Ordering::Relaxed);
-        let target = confirmed() + 100;
-        eventually("purchases continue", async || confirmed() >= target).await;
-    }
-}
 
 /// Sends a command to HAProxy's runtime API.
 async fn administer(proxy: &Node, command: &str) -> String {
@@ -128,14 +100,8 @@ async fn clients_behind_haproxy_lose_nothing_to_a_drain_or_a_kill() {
         load.wait_for_progress().await;
         backends[1].process.kill();
         load.wait_for_progress().await;
-        load.is_over.store(true, Ordering::Relaxed);
     };
-    tokio::join!(
-        operator,
-        join_all((0..16).map(|_| load.run_client(&shop, activity)))
-    );
-
-    let confirmed = load.confirmed.into_inner() as i64;
+    let confirmed = load.run_during(&shop, activity, 16, operator).await;
     assert_eq!(shop.live_orders(activity).await, confirmed);
     assert_eq!(shop.check_books(activity).await, [1_000_000 - confirmed]);
 }
@@ -228,9 +194,36 @@ async fn prometheus_scrapes_every_process_with_the_monitoring_token() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_image_does_not_start_without_a_database_url() {
+    let dockerfile = crate::docs::read("Dockerfile");
+    let (_, stage) = dockerfile.rsplit_once("\nFROM ").unwrap();
+    let variables = stage.lines().filter_map(|line| line.strip_prefix("ENV "));
+    let image = Vec::from_iter(variables.map(|it| format!("export {it}"))).join("\n");
+
+    let options = ["--listen=127.0.0.1:0", "--operator-token=o"];
+    assert!(refusal(&image, &options).await.contains("--database-url"));
+    for (before, option) in [
+        ("export FLASHLOCK_DATABASE_URL=sqlite:sale.db", None),
+        (
+            "echo sqlite:sale.db >url; export FLASHLOCK_DATABASE_URL_FILE=url",
+            None,
+        ),
+        ("", Some("--database-url=sqlite:sale.db")),
+        ("echo sqlite:sale.db >url", Some("--database-url-file=url")),
+    ] {
+        let options = Vec::from_iter(options.into_iter().chain(option));
+        let service = Service::start(&format!("{image}\n{before}"), &options).await;
+        assert!(
+            service.dir.path().join("sale.db").exists(),
+            "{before} {option:?}"
+        );
+    }
+}
+
 #[test]
 #[ignore = "needs Compose v2"]
-fn every_compose_profile_has_the_servers_that_its_variable_names() {
+fn every_compose_profile_has_its_servers_and_publishes_none_of_them() {
     let example = crate::docs::read("compose/example.env");
     let variables = example
         .lines()
@@ -249,6 +242,24 @@ fn every_compose_profile_has_the_servers_that_its_variable_names() {
         project["configs"]["monitoring-token"]["content"],
         environment["FLASHLOCK_MONITORING_TOKEN"]
     );
+    for (name, service) in services.as_object().unwrap() {
+        let is_public = ["haproxy", "grafana"].contains(&name.as_str());
+        assert_eq!(service["ports"].is_array(), is_public, "{name}");
+        let has_own_login = is_public || name.starts_with("flashlock-");
+        assert_eq!(
+            service["networks"].get("outside").is_some(),
+            has_own_login,
+            "{name}"
+        );
+    }
+    assert_eq!(project["networks"]["default"]["internal"], true);
+    let grafana = &services["grafana"]["environment"];
+    assert_eq!(
+        grafana["GF_SECURITY_ADMIN_PASSWORD"],
+        environment["FLASHLOCK_MONITORING_TOKEN"]
+    );
+    assert_eq!(grafana.get("GF_AUTH_ANONYMOUS_ENABLED"), None);
+
     for (name, urls) in environment.iter().filter(|(name, _)| name.contains("_URL")) {
         for url in urls.as_str().expect(name).split(',') {
             let host = match url.parse::<reqwest::Url>().unwrap().host_str() {

@@ -213,15 +213,23 @@ async fn start_as_tidb(options: &str) -> Vec<Node> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_untested_database_is_a_warning_and_not_too_old() {
+async fn an_untested_database_is_refused_and_not_too_old() {
     let nodes = start_as_tidb("").await;
-    let shop = Shop::open_on("", 1, "", &[flashlock_lab::option(&nodes)]).await;
+    assert_both_fail(&nodes[0], &[TIDB_WARNING, "--accept-data-loss"]).await;
+    let accepting = format!("--accept-data-loss --database-url {}", nodes[0].url());
+    assert_run(&format!("doctor {accepting}"), 0, &[TIDB_WARNING]).await;
+
+    let servers = [flashlock_lab::option(&nodes)];
+    let mut shop = Shop::open_on("", 1, "--accept-data-loss", &servers).await;
     wait_for_warning(&shop, TIDB_WARNING).await;
     assert!(!warnings(&shop).await.contains("upgrade"));
 
-    let options = format!("--database-url {}", nodes[0].url());
-    assert_run(&format!("doctor {options}"), 0, &[TIDB_WARNING]).await;
-    assert_run(&format!("doctor --strict {options}"), 1, &[TIDB_WARNING]).await;
+    // A sale that exists continues, but no new one begins.
+    assert_eq!(try_create(&shop, "db-version", "sync").await.status, 201);
+    shop.start_service(&[("OPTIONS", String::new())]).await;
+    assert!(shop.alarms(1).await.contains(TIDB_WARNING));
+    shop.services.remove(0);
+    assert_eq!(try_create(&shop, "db-version", "sync").await.status, 400);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -247,7 +255,7 @@ async fn an_untested_database_is_named_if_its_settings_cannot_be_read() {
     sql(&node, imitate).await;
 
     let doctor = format!("doctor --database-url {}", node.url());
-    let texts = ["is CockroachDB", "does not exist", "Warnings: 1."];
+    let texts = ["is CockroachDB", "does not exist", "Failures: 2."];
     assert_run(&doctor, 1, &texts).await;
 }
 

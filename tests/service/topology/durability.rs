@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::fixture::*;
 use super::postgres::{require_standby, start_pooler};
-use crate::service::shop::{Answer, Shop, WAIT_MAX, eventually};
+use crate::service::shop::{Answer, Shop, WAIT_MAX, eventually, until_injected};
 
 const OPTION: &str = "--accept-data-loss";
 const STRATEGY: &str = "db-conditional-update";
@@ -168,6 +168,59 @@ async fn several_hosts_are_refused_unless_commits_wait_for_a_standby() {
     assert_eq!(try_create(shop, STRATEGY, "sync").await.status, 201);
 }
 
+/// The stand-in has Neon's settings, and a standby in the place of its `walproposer`.
+#[tokio::test(flavor = "multi_thread")]
+async fn neon_is_accepted_without_fsync() {
+    let nodes = start_all(&STANDBY).await;
+    let source = format!(
+        "host={} user=flashlock application_name=walproposer",
+        nodes[0].ip
+    );
+    configure(&nodes[1], "primary_conninfo", &source).await;
+    let names = "SELECT application_name FROM pg_stat_replication WHERE flush_lsn > '0/0'";
+    eventually("it has its name", async || {
+        sql(&nodes[0], names).await == "walproposer"
+    })
+    .await;
+    configure(&nodes[0], "synchronous_standby_names", "walproposer").await;
+    configure(&nodes[0], "fsync", "off").await;
+    let options = format!("--database-url {}", nodes[0].own_url());
+    assert_no_start(&options, &["fsync = off"]).await;
+
+    sql(
+        &nodes[0],
+        "ALTER DATABASE flashlock SET neon.timeline_id = 'b93d7329'",
+    )
+    .await;
+    let shop = Shop::open_on("", 1, "", &[(DATABASE_URL, nodes[0].own_url())]).await;
+    sell_out(&shop, STRATEGY, 3, json!({})).await;
+    assert_run(
+        &format!("doctor --strict {options}"),
+        0,
+        &["storage of Neon"],
+    )
+    .await;
+}
+
+/// The stand-in has Aurora's function, and a reader for which no commit waits.
+#[tokio::test(flavor = "multi_thread")]
+async fn aurora_is_accepted_with_its_reader_in_the_url() {
+    let nodes = start_all(&STANDBY).await;
+    let function =
+        "CREATE FUNCTION pg_catalog.aurora_version() RETURNS text LANGUAGE sql RETURN '17.4.1'";
+    sql(&nodes[0], function).await;
+    let (_, url) = flashlock_lab::option(&nodes);
+    let shop = &mut Shop::open_on("", 0, "", &[(DATABASE_URL, nodes[0].own_url())]).await;
+    shop.start_service(&[(DATABASE_URL, url.clone())]).await;
+    sell_out(shop, STRATEGY, 3, json!({})).await;
+    assert_run(
+        &format!("doctor --strict --database-url {url}"),
+        0,
+        &["storage of Aurora"],
+    )
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_behind_one_address_may_be_only_for_reads() {
     let nodes = start_all(&STANDBY).await;
@@ -176,8 +229,9 @@ async fn a_replica_behind_one_address_may_be_only_for_reads() {
     assert_eq!(shop.alarms(0).await, "{}");
 }
 
-/// Returns how many of 20 confirmed orders a crash of the server loses.
-async fn orders_lost_in_a_crash(server: &Node, url: String, accepts_loss: bool) -> i64 {
+/// Returns how many of 20 confirmed orders a crash of the server loses, or `None` if another process
+/// has written the log, so that the crash has lost nothing.
+async fn orders_lost_in_a_crash(server: &Node, url: String, accepts_loss: bool) -> Option<i64> {
     let mut shop = Shop::open_on("", 0, "", &[(DATABASE_URL, server.url())]).await;
     let option = ("FLASHLOCK_ACCEPT_DATA_LOSS", accepts_loss.to_string());
     shop.start_service(&[(DATABASE_URL, url), option]).await;
@@ -191,15 +245,18 @@ async fn orders_lost_in_a_crash(server: &Node, url: String, accepts_loss: bool) 
     let writer = sql(server, writer).await;
     server.sh(&format!("kill -STOP {writer}")).await.unwrap();
     assert_eq!(buy_all(&shop, activity, "u", 20).await.len(), 20);
+    sql(server, "UPDATE activity SET name = 'not synced'").await;
     server.process.kill();
     let _may_be_gone = server
         .sh_at_rest(&format!("kill -KILL {writer}"), &[])
         .await;
     server.restart().await.unwrap();
-    20 - sql(server, "SELECT COUNT(*) FROM orders")
+    let orders: i64 = sql(server, "SELECT COUNT(*) FROM orders")
         .await
-        .parse::<i64>()
-        .unwrap()
+        .parse()
+        .unwrap();
+    let has_lost_a_write = sql(server, "SELECT name FROM activity").await.is_empty();
+    has_lost_a_write.then_some(20 - orders)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,7 +265,7 @@ async fn commits_are_durable_although_the_server_has_synchronous_commit_off() {
         let server = start(&POSTGRES).await;
         orders_lost_in_a_crash(&server, server.url(), accepts_loss).await
     };
-    let pooled = async {
+    let pooled = async || {
         let server = start(&POSTGRES).await;
         configure(&server, "synchronous_commit", "off").await;
         let pooler = start_pooler(&server, 4).await;
@@ -216,9 +273,13 @@ async fn commits_are_durable_although_the_server_has_synchronous_commit_off() {
         assert_healthy(&format!("--database-url {}", pooler.url())).await;
         orders_lost_in_a_crash(&server, pooler.url(), false).await
     };
-    let (by_default, behind_pooler, accepted) = tokio::join!(direct(false), pooled, direct(true));
+    let accepted = async || direct(true).await.filter(|lost| *lost > 0);
+    let (by_default, behind_pooler, _lost) = tokio::join!(
+        until_injected("the crash loses a write", async || direct(false).await),
+        until_injected("the crash loses a write", pooled),
+        until_injected("the option lets the crash lose orders", accepted),
+    );
     assert_eq!([by_default, behind_pooler], [0, 0]);
-    assert!(accepted > 0, "the option leaves the server's setting alone");
 }
 
 #[tokio::test(flavor = "multi_thread")]

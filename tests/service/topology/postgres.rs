@@ -15,7 +15,7 @@ const PGBOUNCER: ServerKind = ServerKind {
     run: r#"echo '"flashlock" ""' >users
             printf '%s\n' '[databases]' "* = host=$UPSTREAM" "$SETTINGS" "listen_addr = $IP" \
                 'listen_port = 5432' 'unix_socket_dir =' 'auth_type = trust' 'auth_file = users' \
-                "default_pool_size = $POOL_SIZE" 'server_round_robin = 1' >ini
+                "default_pool_size = $POOL_SIZE" >ini
             exec pgbouncer ini"#,
     create: "",
     url: "postgres://flashlock@$IP/$DATABASE?sslmode=disable&pgbouncer=true",
@@ -24,9 +24,14 @@ const PGBOUNCER: ServerKind = ServerKind {
 
 /// Starts PgBouncer with the documented settings, and `pool_size` connections for each database.
 pub async fn start_pooler(server: &Node, pool_size: usize) -> Node {
+    let settings = documented("PgBouncer") + "server_round_robin = 1";
+    start_pooler_with(server, pool_size, settings).await
+}
+
+async fn start_pooler_with(server: &Node, pool_size: usize, settings: String) -> Node {
     let env = [
         ("UPSTREAM", server.ip.to_string()),
-        ("SETTINGS", documented("PgBouncer")),
+        ("SETTINGS", settings),
         ("POOL_SIZE", pool_size.to_string()),
     ];
     Lab::of_process()
@@ -58,13 +63,14 @@ async fn a_multi_host_url_finds_the_primary_and_follows_a_failover() {
         standby.ip, primary.ip
     );
     require_standby(primary).await;
+    require_standby(standby).await;
     let shop = open(&url, standby, "").await;
     assert_healthy(&format!("--database-url {url}")).await;
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
 
     // Unlike a killed process, a failed host does not close its connections.
     primary.process.pause().await;
-    sql(standby, "SELECT pg_promote()").await;
+    promote(standby).await;
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
 
     primary.process.resume();
@@ -79,6 +85,12 @@ pub async fn require_standby(primary: &Node) {
     let settings = "ALTER SYSTEM SET synchronous_standby_names = '*';
         ALTER SYSTEM SET synchronous_commit = remote_apply; SELECT pg_reload_conf()";
     sql(primary, settings).await;
+}
+
+/// Promotes a standby, and lets it commit alone, as a failover manager does.
+pub async fn promote(standby: &Node) {
+    let alone = "ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()";
+    sql(standby, &format!("{alone}; SELECT pg_promote()")).await;
 }
 
 /// Offers 20 units to 20 buyers while the standby is down, and to 20 more after its promotion.
@@ -142,7 +154,13 @@ async fn promoting_a_synchronous_standby_loses_no_confirmed_order() {
 async fn the_failover_scenarios_go_as_predicted() {
     let out = tempfile::tempdir().unwrap();
     let output = tokio::process::Command::new(env!("CARGO_BIN_EXE_flashlock"))
-        .args(["faults", "db_failover", "db_failover_sync", "--out"])
+        .args([
+            "faults",
+            "db_failover",
+            "db_failover_paused",
+            "db_failover_sync",
+            "--out",
+        ])
         .arg(out.path())
         .output()
         .await
@@ -164,13 +182,42 @@ async fn pgbouncer_in_transaction_mode_keeps_no_session_state() {
     assert_run(&migrate, 0, &[]).await;
     sell_out_each(&shop, &DATABASE_STRATEGIES).await;
     sell_out_each(&shop, &["redis-lua", "redis-set-nx"]).await;
+    assert_no_session_state(&pooler).await;
+}
 
+async fn assert_no_session_state(pooler: &Node) {
     // Round robin visits every server session. PgBouncer itself sets and tracks the exceptions.
     let state = "SELECT statement FROM pg_prepared_statements
         UNION SELECT locktype FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()
         UNION SELECT name FROM pg_settings WHERE source = 'session'
             AND name NOT IN ('application_name', 'client_encoding', 'DateStyle', 'TimeZone');";
-    assert_eq!(sql(&pooler, &state.repeat(12)).await, "");
+    assert_eq!(sql(pooler, &state.repeat(12)).await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undeclared_pooler_in_transaction_mode_is_named_before_any_session_changes() {
+    let server = start(&POSTGRES).await;
+    for (pool_size, sessions, round_robin) in [(1, 1, 1), (2, 2, 1), (5, 5, 1), (5, 3, 0)] {
+        let settings = documented("PgBouncer") + &format!("server_round_robin = {round_robin}");
+        let pooler = start_pooler_with(&server, pool_size, settings).await;
+        join_all((0..sessions).map(|_| sql(&pooler, "SELECT pg_sleep(0.3)"))).await;
+
+        let url = pooler.url().replace("&pgbouncer=true", "");
+        for (command, status) in [("doctor", 1), ("migrate", 2), ("worker", 2)] {
+            let command = format!("{command} --database-url {url}");
+            assert_run(&command, status, &["pgbouncer=true"]).await;
+        }
+        assert_no_session_state(&pooler).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pooler_in_session_mode_needs_no_option() {
+    let server = start(&POSTGRES).await;
+    let settings = documented("PgBouncer").replace("transaction", "session");
+    let pooler = start_pooler_with(&server, 100, settings).await;
+    let shop = open(&pooler.url().replace("&pgbouncer=true", ""), &server, "").await;
+    sell_out_each(&shop, &DATABASE_STRATEGIES[..2]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

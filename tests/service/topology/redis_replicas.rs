@@ -1,17 +1,24 @@
 //! By default, an accepted order or a delivered event is on every replica that Redis could promote.
 
-use flashlock_lab::server::redis::{REDIS, REPLICATED};
+use flashlock_lab::server::redis::{REDIS, REPLICATED, SENTINEL};
 use flashlock_lab::{Lab, Node};
 use futures::future::join_all;
 use serde_json::json;
 
 use super::fixture::*;
+use super::load::Load;
+use crate::service::link::{Break, Link};
 use crate::service::shop::{Shop, eventually};
 
 const MISSING: &str = "a replica of Redis is missing";
 
 async fn start_replica_of(master: &Node) -> Node {
-    let options = [("OPTIONS", format!("--replicaof {} 6379", master.ip))];
+    start_replica_at(master, &master.ip.to_string()).await
+}
+
+/// Starts a replica that reaches its master at `address`.
+async fn start_replica_at(master: &Node, address: &str) -> Node {
+    let options = [("OPTIONS", format!("--replicaof {address} 6379"))];
     let mut nodes = Lab::of_process().start(&REDIS, &options).await.unwrap();
     let is_in_sync = async || {
         let info = redis(master, "info replication").await;
@@ -23,12 +30,16 @@ async fn start_replica_of(master: &Node) -> Node {
     nodes.remove(0)
 }
 
-async fn wait_for_count(master: &Node, replicas: &str) {
-    let record = async || redis(master, "get flashlock:replicas").await;
-    eventually("they are counted", async || {
-        record().await.starts_with(replicas)
+/// Waits until a process has noted that `master` has a replica.
+async fn wait_for_key(master: &Node) {
+    eventually("the key has the replication id", async || {
+        redis(master, "get flashlock:replicas").await == master.facts().await["master_replid"]
     })
     .await;
+}
+
+async fn open(master: &Node, options: &str) -> Shop {
+    Shop::open_on("sqlite", 1, options, &[(REDIS.option, master.url())]).await
 }
 
 async fn create(shop: &Shop) -> String {
@@ -80,7 +91,7 @@ async fn a_failover_to_a_replica_that_hung_loses_no_accepted_order() {
     redis(&replicas[0], &format!("replicaof {} 6379", hung.ip)).await;
     shop.start_service(&[(REDIS.option, hung.url()), ("OPTIONS", String::new())])
         .await;
-    wait_for_count(hung, "1 ").await;
+    wait_for_key(hung).await;
     for order in &accepted {
         eventually("it is booked", async || {
             shop.state(order).await == "200 PENDING_PAYMENT"
@@ -104,7 +115,7 @@ async fn a_replica_that_has_dropped_out_is_required_by_new_activities_and_new_pr
         &[(REDIS.option, master.url())],
     )
     .await;
-    wait_for_count(&master, "1 ").await;
+    wait_for_key(&master).await;
     replica.process.kill();
     master.process.stop().await;
     master.restart().await.unwrap();
@@ -129,6 +140,9 @@ async fn a_replica_that_has_dropped_out_is_required_by_new_activities_and_new_pr
             "202 ACCEPTED"
         );
     }
+
+    let doctor = format!("doctor --strict --redis-url {}", master.url());
+    assert_run(&doctor, 1, &[MISSING]).await;
 
     // The alarm says how to retire the replica.
     assert!(
@@ -193,6 +207,8 @@ async fn in_a_cluster_only_the_sales_of_the_master_without_its_replica_stop() {
     };
     let affected = join_all((0..6).map(sell)).await;
     assert!(affected.contains(&true) && affected.contains(&false));
+    let doctor = format!("doctor --strict --redis-url {}", nodes[0].url());
+    assert_run(&doctor, 1, &[MISSING]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -218,4 +234,171 @@ async fn an_event_stays_in_the_outbox_until_the_replica_has_it() {
             .await
             .contains("ann")
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_the_master_lists_twice_counts_once() {
+    let master = start(&REDIS).await;
+    let link = Link::to(&master).await;
+    let (_, address) = link.option(&master, (REDIS.option, master.ip.to_string()));
+    let replica = start_replica_at(&master, &address).await;
+    let mut shop = open(&master, "").await;
+    let activity = &create(&shop).await;
+
+    link.fail(Break::Silence);
+    redis(&replica, "client kill type master").await;
+    let listed = async || {
+        redis(&master, "info replication")
+            .await
+            .matches("state=online")
+            .count()
+    };
+    eventually("it is listed twice", async || listed().await == 2).await;
+    shop.start_service(&[]).await;
+    assert_eq!(buy_all(&shop, activity, "u", 20).await.len(), 20);
+    assert_eq!(
+        shop.buy_at(1, activity, "ann", "1", "tea").await,
+        "202 ACCEPTED"
+    );
+    assert_eq!(listed().await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_and_its_events_continue_after_a_replica_is_replaced() {
+    let master = start(&REDIS).await;
+    let old = start_replica_of(&master).await;
+    // This is how release 0.5.0 remembers two replicas.
+    let id = &master.facts().await["master_replid"];
+    redis(&master, &format!("set flashlock:replicas '2 {id}'")).await;
+    let shop = &open(&master, "--event-stream").await;
+    let activity = &create(shop).await;
+    buy_all(shop, activity, "before", 5).await;
+
+    let new = start_replica_of(&master).await;
+    // Creating a sale reads the replicas.
+    create(shop).await;
+    old.process.kill();
+    buy_all(shop, activity, "after", 5).await;
+    eventually("the replica has every event", async || {
+        redis(&new, "xlen flashlock:events")
+            .await
+            .parse::<u32>()
+            .unwrap()
+            >= 10
+    })
+    .await;
+    wait_for_outbox(shop, "TRUE", 0).await;
+    assert_healthy(&format!(
+        "--database-url {} --redis-url {}",
+        shop.database_url(),
+        master.url()
+    ))
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_tool_does_not_excuse_the_lack_of_an_append_only_file() {
+    let options = [("OPTIONS", "--appendonly no".to_string())];
+    let master = &Lab::of_process().start(&REDIS, &options).await.unwrap()[0];
+    let _tool = tokio::process::Command::new("redis-cli")
+        .args(["-h", &master.ip.to_string(), "--replica"])
+        .stdout(std::process::Stdio::null())
+        .stderr(std::process::Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    eventually("it is listed", async || {
+        master.facts().await["connected_slaves"] == "1"
+    })
+    .await;
+
+    let shop = &open(master, "").await;
+    let refused = try_create(shop, "redis-lua", "async").await;
+    assert!(
+        refused.body["detail"].to_string().contains("nor a replica"),
+        "{refused:?}"
+    );
+    let _replica = start_replica_of(master).await;
+    assert_eq!(try_create(shop, "redis-lua", "async").await.status, 201);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_cannot_be_awaited_is_named_and_duplicates_no_event() {
+    let options = [("OPTIONS", "--rename-command WAIT hidden".to_string())];
+    let master = &Lab::of_process().start(&REDIS, &options).await.unwrap()[0];
+    let mut shop = open(master, "--event-stream").await;
+    let queued = &create(&shop).await;
+    let direct = &shop.create("db-version", &[("tea", 9)], json!({})).await;
+
+    let _replica = start_replica_of(master).await;
+    let refused = try_create(&shop, "redis-lua", "async").await;
+    assert!(
+        refused.body["detail"].to_string().contains("WAIT"),
+        "{refused:?}"
+    );
+    let doctor = format!("doctor --event-stream --redis-url {}", master.url());
+    assert_run(&doctor, 1, &["does not support or allow WAIT"]).await;
+    assert_eq!(
+        shop.click(0, queued, "ann", "1", "tea").await,
+        "503 unavailable"
+    );
+    shop.buy(0, direct, "ann", "1", "tea").await;
+    wait_for_outbox(&shop, "last_error LIKE '%WAIT%'", 1).await;
+    assert_eq!(redis(master, "xlen flashlock:events").await, "0");
+
+    shop.start_service(&[("OPTIONS", "--queue-replicas 0".to_string())])
+        .await;
+    assert_eq!(
+        shop.buy_at(1, queued, "ann", "1", "tea").await,
+        "202 ACCEPTED"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_async_sale_continues_through_repeated_failovers_of_sentinel() {
+    let nodes = start_all(&SENTINEL).await;
+    let shop = &Shop::open_on("sqlite", 1, "", &[flashlock_lab::option(&nodes)]).await;
+    let settings = json!({"booking": "async"});
+    let activity = &shop
+        .create("redis-lua", &[("tea", 1_000_000)], settings)
+        .await;
+    let find_master = async || {
+        let reply =
+            nodes[0].sh("redis-cli -h $IP -p 26379 sentinel get-master-addr-by-name flashlock");
+        let reply = reply.await.unwrap();
+        let address = reply.lines().next().unwrap().to_string();
+        nodes
+            .iter()
+            .find(|node| node.ip.to_string() == address)
+            .unwrap()
+    };
+
+    let load = Load::default();
+    let operator = async {
+        for _ in 0..3 {
+            load.wait_for_progress().await;
+            // This stops only the server, so its sentinel keeps voting.
+            let master = find_master().await;
+            let pid = master.facts().await["process_id"].clone();
+            master.sh(&format!("kill -STOP {pid}")).await.unwrap();
+            eventually("a replica is promoted", async || {
+                find_master().await.ip != master.ip
+            })
+            .await;
+            load.wait_for_progress().await;
+            master.sh(&format!("kill -CONT {pid}")).await.unwrap();
+            eventually("it follows", async || {
+                redis(master, "info replication")
+                    .await
+                    .contains("master_link_status:up")
+            })
+            .await;
+        }
+    };
+    let accepted = load.run_during(shop, activity, 4, operator).await;
+    eventually("all are booked", async || {
+        shop.live_orders(activity).await == accepted
+    })
+    .await;
+    wait_for_no_alarm(shop, 0).await;
 }

@@ -1,13 +1,17 @@
-//! Among the hosts of a PostgreSQL URL, a process writes only to the newest timeline.
+//! Among the hosts of a PostgreSQL URL, a process writes only to the one that commits with its standby,
+//! or else to the newest timeline.
 
 use flashlock_lab::Node;
+use flashlock_lab::server::ServerKind;
 use flashlock_lab::server::postgres::{POSTGRES, STANDBY};
 use futures::future::join_all;
 use serde_json::json;
 
 use super::fixture::*;
-use super::postgres::require_standby;
-use crate::service::link::Link;
+use super::load::Load;
+use super::lost_orders::ALARM;
+use super::postgres::{promote, require_standby};
+use crate::service::link::{Break, Link};
 use crate::service::shop::{Shop, eventually};
 
 const STRATEGIES: [&str; 2] = ["db-conditional-update", "db-unique-insert"];
@@ -16,15 +20,20 @@ const STRATEGIES: [&str; 2] = ["db-conditional-update", "db-unique-insert"];
 struct Cluster {
     old: Node,
     new: Node,
+    spare: Option<Node>,
     shop: Shop,
     url: String,
     sales: Vec<String>,
 }
 
 impl Cluster {
-    /// The URL names the service's restricted role, which cannot read more than any other.
     async fn start() -> Self {
-        let mut nodes = start_all(&STANDBY).await;
+        Self::start_as(&STANDBY).await
+    }
+
+    /// The URL names the service's restricted role, which cannot read more than any other.
+    async fn start_as(kind: &'static ServerKind) -> Self {
+        let mut nodes = start_all(kind).await;
         require_standby(&nodes[0]).await;
         assert_run(
             &format!("migrate --database-url {}", nodes[0].own_url()),
@@ -33,7 +42,7 @@ impl Cluster {
         )
         .await;
         sql(&nodes[0], &documented("PostgreSQL role")).await;
-        let hosts = format!("{},{}", nodes[0].ip, nodes[1].ip);
+        let hosts = Vec::from_iter(nodes.iter().map(|node| node.ip.to_string())).join(",");
         let url = format!("postgres://shop:{SECRET}@{hosts}/flashlock?sslmode=disable");
 
         let mut shop = Shop::open_on("", 0, "", &[(DATABASE_URL, nodes[1].own_url())]).await;
@@ -41,6 +50,7 @@ impl Cluster {
         let create = async |strategy| shop.create(strategy, &[("tea", 20)], json!({})).await;
         let sales = join_all(STRATEGIES.map(create)).await;
         Self {
+            spare: nodes.get(2).cloned(),
             new: nodes.remove(1),
             old: nodes.remove(0),
             shop,
@@ -142,7 +152,7 @@ async fn two_writable_servers_on_one_timeline_receive_no_write() {
         .unwrap();
     cluster.new.restart().await.unwrap();
 
-    let tie = "none has a newer timeline";
+    let tie = "nor a newer timeline";
     eventually(tie, async || shop.services[0].log().contains(tie)).await;
     assert_eq!(
         shop.click(0, &cluster.sales[0], "ann", "1", "tea")
@@ -170,4 +180,157 @@ async fn two_addresses_of_one_server_are_neither_a_tie_nor_a_failover() {
     shop.start_service(&[(DATABASE_URL, url.clone())]).await;
     sell_out_each(&shop, &STRATEGIES).await;
     assert_healthy(&format!("--database-url {url}")).await;
+}
+
+/// Replaces the data of `node` with a copy of `primary`, and waits until it follows that server.
+async fn rebuild(node: &Node, primary: &Node) {
+    node.process.stop().await;
+    let copy = format!(
+        "rm -rf data && pg_basebackup -h {} -U flashlock -D data -R -c fast --no-sync && \
+         chown -R --reference=. data",
+        primary.ip
+    );
+    node.sh_at_rest(&copy, &[]).await.unwrap();
+    node.restart().await.unwrap();
+    let streaming = "SELECT COUNT(*) FROM pg_stat_replication WHERE state = 'streaming'";
+    eventually("it follows", async || sql(primary, streaming).await == "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_is_restored_on_a_spare_host_takes_no_sale_from_a_healthy_primary() {
+    static WITH_SPARE: ServerKind = ServerKind {
+        nodes: 3,
+        ..STANDBY
+    };
+    let mut cluster = Cluster::start_as(&WITH_SPARE).await;
+    let spare = cluster.spare.clone().unwrap();
+    let count = "SELECT COUNT(*) FROM activity";
+    eventually("the backup has the sales", async || {
+        spare.administer(count).await.is_ok_and(|it| it == "2")
+    })
+    .await;
+    let detach = "ALTER SYSTEM SET primary_conninfo = ''; SELECT pg_reload_conf()";
+    sql(&spare, detach).await;
+    for sale in &cluster.sales {
+        assert_eq!(buy_all(&cluster.shop, sale, "early", 10).await.len(), 10);
+    }
+
+    promote(&spare).await;
+    let remedy = format!("stop {}, or", spare.ip);
+    wait_for_warning(&cluster.shop, &remedy).await;
+    let url = [(DATABASE_URL, cluster.url.clone())];
+    cluster.shop.start_service(&url).await;
+    for sale in &cluster.sales {
+        assert_eq!(buy_all(&cluster.shop, sale, "late", 30).await.len(), 10);
+    }
+    assert_eq!(sql(&cluster.old, "SELECT COUNT(*) FROM orders").await, "40");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_drill_a_process_returns_to_the_primary_that_has_its_standby_again() {
+    let cluster = Cluster::start().await;
+    let shop = &cluster.shop;
+    promote(&cluster.new).await;
+    let has_moved = async || shop.services[0].log().contains("has a new primary");
+    eventually("the process has moved", has_moved).await;
+    assert!(
+        shop.buy(0, &cluster.sales[0], "ann", "1", "tea")
+            .await
+            .status
+            < 300
+    );
+
+    rebuild(&cluster.new, &cluster.old).await;
+    assert_eq!(buy_all(shop, &cluster.sales[1], "u", 30).await.len(), 20);
+    // The other sale has confirmed an order on the server that is gone.
+    wait_for_alarm(shop, 0, &cluster.sales[0]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_leaves_a_primary_whose_standby_is_cut_off_and_promoted() {
+    let cluster = Cluster::start().await;
+    let link = Link::to(&cluster.old).await;
+    let (_, address) = link.option(&cluster.old, (DATABASE_URL, cluster.old.ip.to_string()));
+    let follow = format!(
+        "ALTER SYSTEM SET primary_conninfo = 'host={address} user=flashlock application_name=far'; \
+         SELECT pg_reload_conf()"
+    );
+    sql(&cluster.new, &follow).await;
+    let names = "SELECT application_name FROM pg_stat_replication WHERE flush_lsn > '0/0'";
+    eventually("it follows", async || {
+        sql(&cluster.old, names).await == "far"
+    })
+    .await;
+
+    link.fail(Break::Silence);
+    promote(&cluster.new).await;
+    assert_eq!(sql(&cluster.old, names).await, "far");
+    assert_eq!(
+        buy_all(&cluster.shop, &cluster.sales[0], "u", 30)
+            .await
+            .len(),
+        20
+    );
+    assert_eq!(cluster.shop.live_orders(&cluster.sales[0]).await, 20);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failback_to_a_standby_that_nothing_waited_for_pauses_the_sale() {
+    let cluster = Cluster::start().await;
+    let shop = &cluster.shop;
+    let doctor = format!("doctor --database-url {}", cluster.url);
+    let warning = format!("{} has no synchronous_standby_names", cluster.new.ip);
+    assert_run(&doctor, 0, &[&warning]).await;
+
+    cluster.old.process.kill();
+    promote(&cluster.new).await;
+    rebuild(&cluster.old, &cluster.new).await;
+    cluster.old.process.stop().await;
+    assert_eq!(
+        buy_all(shop, &cluster.sales[0], "early", 20).await.len(),
+        20
+    );
+
+    cluster.new.process.kill();
+    cluster.old.restart().await.unwrap();
+    promote(&cluster.old).await;
+    wait_for_alarm(shop, 0, ALARM).await;
+    let late = shop.click(0, &cluster.sales[0], "late", "1", "tea").await;
+    assert_eq!(late, "503 activity-paused");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_failovers_and_restarts_of_a_healthy_pair_pause_no_sale() {
+    let cluster = Cluster::start().await;
+    let shop = &cluster.shop;
+    let sale = &shop
+        .create(STRATEGIES[0], &[("tea", 1_000_000)], json!({}))
+        .await;
+    let load = Load::default();
+    let operator = async {
+        let mut servers = [&cluster.old, &cluster.new];
+        for _ in 0..3 {
+            let [primary, standby] = servers;
+            load.wait_for_progress().await;
+            primary.restart().await.unwrap();
+            load.wait_for_progress().await;
+            primary.process.kill();
+            promote(standby).await;
+            rebuild(primary, standby).await;
+            require_standby(standby).await;
+            let is_synchronous = "SELECT sync_state FROM pg_stat_replication";
+            eventually("commits wait", async || {
+                sql(standby, is_synchronous).await == "sync"
+            })
+            .await;
+            servers.reverse();
+        }
+        load.wait_for_progress().await;
+    };
+    let confirmed = load.run_during(shop, sale, 4, operator).await;
+    assert_eq!(
+        sql(&cluster.new, "SELECT COUNT(*) FROM orders").await,
+        confirmed.to_string()
+    );
+    assert!(!shop.services[0].log().contains("has lost"));
 }

@@ -107,7 +107,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cancel_or_a_restart_confirms_an_order_that_a_failover_then_loses() {
+async fn a_cancel_or_a_restart_confirms_an_order_whose_loss_pauses_the_sale() {
     let cluster = Cluster::start().await;
     let mut sales = Vec::new();
     for (action, response) in [
@@ -127,8 +127,9 @@ async fn a_cancel_or_a_restart_confirms_an_order_that_a_failover_then_loses() {
 
     cluster.fail_over().await;
     for (action, _, activity) in &sales {
-        let again = cluster.shop.buy(0, activity, "bob", "1", "tea").await;
-        assert!(again.status < 300, "{action:?}: {again:?}");
+        wait_for_alarm(&cluster.shop, 0, activity).await;
+        let again = cluster.shop.click(0, activity, "bob", "1", "tea").await;
+        assert_eq!(again, "503 activity-paused", "{action:?}");
     }
 }
 

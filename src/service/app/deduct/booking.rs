@@ -20,6 +20,8 @@ pub enum Outcome {
     Booked(Order),
     /// Redis has reserved the units, and the order will be written after the response.
     Accepted(Order),
+    /// The idempotency key was used before, and that order is still queued.
+    AcceptedAgain(Order),
     /// The idempotency key was used before. This is the current state of that order.
     Replayed(Order),
 }
@@ -146,7 +148,9 @@ pub(in crate::app) async fn release_refused(gate: &Gate, refused: &[(&NewOrder, 
 fn settle_held<'a>(order: &NewOrder, result: &'a Result<Outcome, Refusal>) -> Settlement<'a> {
     match result {
         // The batch that wrote the order has confirmed the reservation.
-        Ok(Outcome::Booked(_) | Outcome::Accepted(_)) => Settlement::Nothing,
+        Ok(Outcome::Booked(_) | Outcome::Accepted(_) | Outcome::AcceptedAgain(_)) => {
+            Settlement::Nothing
+        }
         Ok(Outcome::Replayed(original)) if original.is_live() => Settlement::Confirm(original),
         Ok(Outcome::Replayed(original)) => Settlement::Release(original.into()),
         Err(Refusal::ActivityPaused) => Settlement::Release(order.clone()),
@@ -162,7 +166,9 @@ fn settle_unconfirmed<'a>(
 ) -> Settlement<'a> {
     let refusal = match result {
         Ok(Outcome::Booked(_)) => return Settlement::RecordBuyer,
-        Ok(Outcome::Accepted(_) | Outcome::Replayed(_)) => return Settlement::Nothing,
+        Ok(Outcome::Accepted(_) | Outcome::AcceptedAgain(_) | Outcome::Replayed(_)) => {
+            return Settlement::Nothing;
+        }
         Err(refusal) => refusal,
     };
     match (refusal, booking) {

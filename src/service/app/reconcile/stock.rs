@@ -151,7 +151,7 @@ impl App {
             Err(error) => {
                 tracing::warn!(activity = %id, %error, "cannot check the stock");
                 // A retry cannot help, for example because this process lacks the strategy's server.
-                error.is_final().then_some(0)
+                (error.is_final() || self.unservable.contains(id)).then_some(0)
             }
         };
         let last = LastAudit {

@@ -110,7 +110,7 @@ impl Backlog {
 
     /// Returns whether the order's entry has reached the required replicas, if any are required.
     pub(crate) async fn is_replicated(&self, order: &Arc<NewOrder>) -> bool {
-        self.replicas.needs_none()
+        self.replicas.known_required() == Some(0)
             || self
                 .replication
                 .submit(Arc::clone(order))

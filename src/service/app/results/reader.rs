@@ -7,15 +7,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
-use super::report::Performance;
+use super::report::{Performance, possible_orders};
 use super::speed::Replay;
 use crate::app::{ActivitySnapshot, App, lock};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-use crate::store::{Store, TRANSACTION_MAX};
+use crate::store::{Record, TRANSACTION_MAX};
+use crate::tally::process_time_ms;
 
 /// An order that is older than this has committed, or never will.
 const SETTLING_TIME: Duration = TRANSACTION_MAX.saturating_mul(3);
@@ -26,6 +27,11 @@ const READERS_MAX: usize = 256;
 /// A longer read fails with `Busy`, and the next request continues it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that other processes get to store the purchases of the orders that a read has found.
+const RECORD_WAIT: Duration = Duration::from_secs(2);
+const RECORD_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// If the database's clock falls further behind, new orders may lie in the part that has been replayed.
+const CLOCK_STEP_MAX_MS: i64 = 5_000;
 /// The result of a slower replay is reused, so that it takes a twentieth of the time.
 const QUICK_REPLAY: Duration = Duration::from_millis(100);
 const REUSE_FACTOR: u32 = 20;
@@ -45,6 +51,8 @@ struct Reader {
 #[derive(Debug, Default)]
 struct State {
     settled: Option<Replay>,
+    /// The most that the database's clock has been ahead of this process's since `settled` began.
+    clock_offset_ms: Option<i64>,
     last: Option<LastRead>,
 }
 
@@ -73,14 +81,33 @@ impl App {
                 return Ok(last.performance.clone());
             }
             let started_at = Instant::now();
-            // With a single process, the results then include every purchase so far.
-            let _left_to_the_job = timeout(SAVE_TIMEOUT, self.save_results()).await;
-            state
-                .read(&self.store.for_reports(), &snapshot.settings, started_at)
-                .await
+            state.read(self, &snapshot.settings, started_at).await
         };
         let performance = timeout(READ_TIMEOUT, read).await;
         Ok((snapshot, performance.unwrap_or(Err(Refusal::BUSY))?))
+    }
+
+    /// Stores this process's counts, and reads the record. It waits briefly until that accounts for
+    /// `orders`, unless it lacks some of the `settled_orders`, whose purchases have had ample time.
+    async fn record_of_orders(
+        &self,
+        activity: Uuid,
+        orders: u64,
+        settled_orders: u64,
+    ) -> Result<Option<Record>, Refusal> {
+        let started_at = Instant::now();
+        loop {
+            let _left_to_the_job = timeout(SAVE_TIMEOUT, self.save_results()).await;
+            let record = self.store.for_reports().record(activity).await?;
+            let is_behind = record.as_ref().is_some_and(|record| {
+                !record.has_gap
+                    && (settled_orders..orders).contains(&possible_orders(&record.tally))
+            });
+            if !is_behind || started_at.elapsed() >= RECORD_WAIT {
+                return Ok(record);
+            }
+            sleep(RECORD_POLL_INTERVAL).await;
+        }
     }
 }
 
@@ -113,11 +140,13 @@ impl Readers {
 impl State {
     async fn read(
         &mut self,
-        store: &Store,
+        app: &App,
         activity: &Activity,
         started_at: Instant,
     ) -> Result<Performance, Refusal> {
+        let store = &app.store.for_reports();
         let now = store.now().await?;
+        self.follow_clock(now);
         let settled = self.settled.get_or_insert_with(|| Replay::start(activity));
         settled
             .advance(store, activity, (now - SETTLING_TIME).as_millisecond())
@@ -128,12 +157,23 @@ impl State {
         replay.advance(store, activity, i64::MAX).await?;
         let excess = replaying_from.elapsed().saturating_sub(QUICK_REPLAY);
 
-        let record = store.record(activity.id).await?;
-        let performance = Performance::new(activity, now, record, replay, settled.orders);
+        let record = app.record_of_orders(activity.id, replay.orders, settled.orders);
+        let performance = Performance::new(activity, now, record.await?, replay);
         let last = self.last.insert(LastRead {
             reuse_until: started_at + (excess * REUSE_FACTOR).min(REUSE_MAX),
             performance,
         });
         Ok(last.performance.clone())
+    }
+
+    /// Starts the replay again if the database's clock has stepped back.
+    fn follow_clock(&mut self, now: Timestamp) {
+        let offset_ms = now.as_millisecond() - process_time_ms();
+        let earlier_ms = self.clock_offset_ms.get_or_insert(offset_ms);
+        if *earlier_ms - offset_ms > CLOCK_STEP_MAX_MS {
+            self.settled = None;
+            *earlier_ms = offset_ms;
+        }
+        *earlier_ms = offset_ms.max(*earlier_ms);
     }
 }

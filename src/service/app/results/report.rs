@@ -12,6 +12,9 @@ use crate::store::Record;
 use crate::tally::{Distribution, Responses, Tally, Timeline};
 
 const MICROSECONDS_PER_MS: f64 = 1_000.0;
+/// A process that serves a sale writes once a second. One that is silent for longer has lost counts,
+/// or cannot store them.
+const SILENCE_MAX_MS: i64 = 5_000;
 
 /// How a sale has served its buyers, over all processes.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
@@ -45,7 +48,7 @@ enum RecordCoverage {
 
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
 struct OutcomeCount {
-    /// `booked`, `accepted`, `replayed`, or a problem type such as `sold-out`.
+    /// `booked`, `accepted`, `accepted-again`, `replayed`, `abandoned`, or a problem type such as `sold-out`.
     outcome: String,
     status: u16,
     count: u64,
@@ -116,24 +119,19 @@ struct Contention {
 }
 
 impl Performance {
-    /// `settled_orders` are those whose purchases have had ample time to be recorded.
     pub(super) fn new(
         activity: &Activity,
         read_at: Timestamp,
         record: Option<Record>,
         replay: Replay,
-        settled_orders: u64,
     ) -> Self {
         let tally = record.as_ref().map(|record| &record.tally);
         Self {
             read_at,
             record: match &record {
                 None => RecordCoverage::None,
-                Some(record) if record.began_late => RecordCoverage::Partial,
-                Some(record) if possible_orders(&record.tally) < settled_orders => {
-                    RecordCoverage::Partial
-                }
-                Some(_) => RecordCoverage::Full,
+                Some(record) if is_complete(record, replay.orders, read_at) => RecordCoverage::Full,
+                Some(_) => RecordCoverage::Partial,
             },
             processes: record.as_ref().map(|record| record.processes),
             purchases: tally.map(|tally| outcome_counts(activity, tally)),
@@ -147,15 +145,25 @@ impl Performance {
     }
 }
 
-/// Counts the recorded purchases that may have created an order.
-fn possible_orders(tally: &Tally) -> u64 {
-    let undecided = [Refusal::OutcomeUnknown.name(), Refusal::Internal.name()];
-    tally
-        .responses
+fn is_complete(record: &Record, orders: u64, now: Timestamp) -> bool {
+    !record.has_gap
+        && possible_orders(&record.tally) >= orders
+        && !record.has_silent_process(now.as_millisecond() - SILENCE_MAX_MS)
+}
+
+/// Counts the recorded purchases that may have created an order. A replay has not.
+pub(super) fn possible_orders(tally: &Tally) -> u64 {
+    let outcomes = [
+        PurchaseOutcome::Booked,
+        PurchaseOutcome::Accepted,
+        PurchaseOutcome::Abandoned,
+        (&Refusal::OutcomeUnknown).into(),
+        (&Refusal::Internal).into(),
+    ];
+    let responses = outcomes
         .iter()
-        .filter(|(outcome, responses)| responses.status < 300 || undecided.contains(&&***outcome))
-        .map(|(_, responses)| responses.count)
-        .sum()
+        .filter_map(|it| tally.responses.get(it.name()));
+    responses.map(|responses| responses.count).sum()
 }
 
 /// Lists the outcomes that have occurred, and the usual ones even if they have not.

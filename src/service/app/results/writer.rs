@@ -2,16 +2,19 @@
 //!
 //! A write holds no lock between two requests, so a paused process delays no other. It is repeated
 //! until it is known to have committed, and its sequence number keeps it from counting twice.
+//!
+//! Once a sale is idle, and at shutdown, a last write says that this process has stored everything. A
+//! record that lacks that write has lost the counts of a process.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
 use crate::app::{App, lock};
 use crate::domain::error::Refusal;
-use crate::store::{RecordUpdate, ShareId, Store, StoredRecord};
+use crate::store::{Record, RecordUpdate, ShareId, Store, StoredRecord};
 use crate::tally::{Recorder, Tally, process_time_ms};
 
 /// The most sales that one statement reads or writes.
@@ -19,6 +22,8 @@ const BATCH_SIZE: usize = 32;
 /// After this many conflicts with other processes, a write waits for the job's next step.
 const ATTEMPTS_MAX: u64 = 6;
 const BACKOFF_MS: u64 = 10;
+/// A sale is idle after this time without a measurement.
+const IDLE_TIME: Duration = Duration::from_millis(900);
 /// Beyond this many recorders, an id gets one only after its activity has been read.
 const UNVERIFIED_MAX: usize = 1_000;
 
@@ -31,6 +36,8 @@ pub(in crate::app) struct Writer {
     last_id: ShareId,
     /// The shares that may not be stored yet. Each stays unchanged until it is.
     unconfirmed: BTreeMap<Uuid, Share>,
+    /// The sales that still need their last write, and when each was last measured.
+    active: HashMap<Uuid, Instant>,
 }
 
 /// What this process has measured of one sale between two writes.
@@ -38,6 +45,15 @@ pub(in crate::app) struct Writer {
 struct Share {
     id: ShareId,
     tally: Tally,
+    is_last: bool,
+}
+
+impl Share {
+    /// An empty share only ends this process's part of a record. The id may belong to another sale by now.
+    fn is_missing_from(&self, record: &Record) -> bool {
+        !record.includes(self.id)
+            && (record.has_writer(self.id.process) || self.tally != Tally::default())
+    }
 }
 
 impl Recorders {
@@ -56,9 +72,18 @@ impl Recorders {
 impl App {
     /// Stores everything that this process has measured so far. Cancel safe.
     pub(crate) async fn save_results(&self) -> Result<(), Refusal> {
+        self.write_results(IDLE_TIME).await
+    }
+
+    /// Like [`Self::save_results`], for a process that serves no more purchases.
+    pub(crate) async fn finish_results(&self) -> Result<(), Refusal> {
+        self.write_results(Duration::ZERO).await
+    }
+
+    async fn write_results(&self, idle_time: Duration) -> Result<(), Refusal> {
         let mut writer = self.result_writer.lock().await;
         writer.store_all(&self.store).await?;
-        writer.collect(&self.recorders);
+        writer.collect(&self.recorders, idle_time);
         writer.store_all(&self.store).await
     }
 }
@@ -71,21 +96,32 @@ impl Default for Writer {
                 sequence: 0,
             },
             unconfirmed: BTreeMap::new(),
+            active: HashMap::new(),
         }
     }
 }
 
 impl Writer {
     /// Must be called only while no share is unconfirmed.
-    fn collect(&mut self, recorders: &Recorders) {
+    fn collect(&mut self, recorders: &Recorders, idle_time: Duration) {
         self.last_id.sequence += 1;
         let id = self.last_id;
+        let share = |tally| Share {
+            id,
+            tally,
+            is_last: false,
+        };
         lock(&recorders.0).retain(|activity, recorder| {
             if let Some(tally) = recorder.take() {
-                self.unconfirmed.insert(*activity, Share { id, tally });
+                self.unconfirmed.insert(*activity, share(tally));
+                self.active.insert(*activity, Instant::now());
             }
             !recorder.is_unused()
         });
+        for (activity, _) in self.active.extract_if(|_, at| at.elapsed() >= idle_time) {
+            let last = self.unconfirmed.entry(activity);
+            last.or_insert_with(|| share(Tally::default())).is_last = true;
+        }
     }
 
     async fn store_all(&mut self, store: &Store) -> Result<(), Refusal> {
@@ -118,8 +154,9 @@ impl Writer {
                     version,
                     mut record,
                     read_at_ms,
-                }) if !record.includes(share.id) => {
-                    record.add(share.id, &share.tally, read_at_ms - now_ms);
+                }) if share.is_missing_from(&record) => {
+                    let active_at_ms = (!share.is_last).then_some(read_at_ms);
+                    record.add(share.id, &share.tally, read_at_ms - now_ms, active_at_ms);
                     updates.push(RecordUpdate::new(*activity, version, &record));
                 }
                 // The share is stored already, or it has no record to go into.

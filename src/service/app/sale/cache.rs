@@ -49,7 +49,9 @@ impl App {
             &self.servers,
             self.queue_options,
             recorder,
-        )?;
+        )
+        .map_err(|cause| self.unservable.report(id, &cause))?;
+        self.unservable.clear(id);
         if sale.backlog().is_some() {
             self.store.require_queue_readers(id).await?;
         }

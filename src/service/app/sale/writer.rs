@@ -46,6 +46,9 @@ impl StockWriter {
             if matches!(booked, Err(Refusal::Conflict)) {
                 count_conflict();
             }
+            if let Some(order) = booked.iter().flatten().flatten().next() {
+                store.confirm(order);
+            }
             booked
         };
         self.recorder.observe(critical_section).await

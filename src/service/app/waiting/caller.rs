@@ -6,6 +6,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -39,6 +40,11 @@ impl Caller {
             disconnect,
             has_half_closed: OnceLock::new(),
         }
+    }
+
+    /// Returns whether the caller has closed its side of the connection by now.
+    pub(crate) fn has_left(&self) -> bool {
+        (self.disconnect)().now_or_never().is_some()
     }
 
     /// Completes at the deadline, or earlier if the caller has gone.

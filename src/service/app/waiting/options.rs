@@ -22,7 +22,8 @@ pub(crate) struct QueueOptions {
     #[arg(value_parser = clap::value_parser!(i64).range(1..=100_000_000))]
     pub backlog_max: i64,
     /// How many Redis replicas must have an order before its buyer receives 202, or an event before it
-    /// leaves the outbox for the stream [default: all that the master has had]
+    /// leaves the outbox for the stream [default: those that are online, and at least one if the master
+    /// has had one]
     #[arg(help_heading = "Async booking", long, env = "FLASHLOCK_QUEUE_REPLICAS")]
     #[arg(value_name = "N")]
     pub queue_replicas: Option<u8>,

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use jiff::{SignedDuration, Timestamp};
 use strum::IntoEnumIterator;
+use unicode_width::UnicodeWidthChar;
 
 use super::{Activity, Booking, Deduct, LockScope, LockTerms, Sku, SkuStock, is_units, require};
 use crate::domain::error::Refusal;
@@ -137,7 +138,8 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
         "/name",
         "must not have control characters, such as line breaks",
     )?;
-    require(!name.trim().is_empty(), "/name", "must not be blank")
+    let is_visible = |it: char| !it.is_whitespace() && it.width() != Some(0);
+    require(name.contains(is_visible), "/name", "must not be blank")
 }
 
 fn check_stock(skus: &[SkuStock]) -> Result<(), Refusal> {

@@ -71,6 +71,40 @@ impl Connection {
         }
     }
 
+    pub(super) fn is_checked(&self) -> bool {
+        self.session.as_ref().is_some_and(|it| it.is_checked)
+    }
+
+    pub(super) fn mark_checked(&mut self) {
+        if let Some(session) = &mut self.session {
+            session.is_checked = true;
+        }
+    }
+
+    /// Keeps the connections that are open now, including this one, from being borrowed again.
+    pub(in crate::store) fn retire_all(&self) {
+        self.connector.retire(self.connector.generation());
+    }
+
+    /// Runs writes in a transaction of their own.
+    pub(in crate::store) async fn run_transaction(
+        &mut self,
+        statements: Vec<Statement>,
+    ) -> Result<(), Refusal> {
+        let route = self.route;
+        self.begin("BEGIN").await?;
+        for statement in statements {
+            if let Err(refusal) = self.execute(statement).await {
+                // Closing the connection rolls back.
+                self.is_reusable = false;
+                return Err(refusal);
+            }
+        }
+        self.end("COMMIT").await?;
+        self.route = route;
+        Ok(())
+    }
+
     /// Starts a transaction. The caller must end it before the connection is reused.
     pub(in crate::store) async fn begin(&mut self, sql: &'static str) -> Result<(), Refusal> {
         if self.route == Route::Direct {

@@ -5,7 +5,13 @@ use flashlock_lab::server::{mariadb, mysql, postgres};
 use super::*;
 use crate::topology::{Layout, Service};
 
-pub(super) const FAULTS: &[Fault] = &[DB_RESTART, DB_SLOW, DB_FAILOVER, DB_FAILOVER_SYNC];
+pub(super) const FAULTS: &[Fault] = &[
+    DB_RESTART,
+    DB_SLOW,
+    DB_FAILOVER,
+    DB_FAILOVER_PAUSED,
+    DB_FAILOVER_SYNC,
+];
 
 /// The database crashes during the victim's transaction and restarts.
 pub const DB_RESTART: Fault = Fault {
@@ -51,7 +57,7 @@ pub(crate) const DB_SLOW: Fault = Fault {
     ..DEFAULTS
 };
 
-/// The standby falls behind, the primary crashes, and the standby is promoted.
+/// The standby falls behind, the primary crashes, and the standby is promoted. The service accepts data loss.
 const DB_FAILOVER: Fault = Fault {
     name: "db_failover",
     cells: &failover_cells(
@@ -66,6 +72,15 @@ const DB_FAILOVER: Fault = Fault {
     witness: |testbed| Box::pin(testbed.standby_role()),
     strike: |testbed| Box::pin(testbed.fail_over()),
     ..DEFAULTS
+};
+
+/// The same failover behind one address, with the service's defaults.
+const DB_FAILOVER_PAUSED: Fault = Fault {
+    name: "db_failover_paused",
+    cells: &failover_cells("The sale pauses, and is resumed with the lost purchases sent again."),
+    topology: Some(behind_one_address),
+    breaks: &[],
+    ..DB_FAILOVER
 };
 
 /// The same failover, with a primary that waits for its standby before it confirms a commit.
@@ -106,4 +121,13 @@ fn with_standby(_: &Cell, topology: &mut Topology) {
     topology.records_writes = false;
     // The standby is asynchronous until the fault is prepared.
     topology.accepts_data_loss = true;
+}
+
+fn behind_one_address(cell: &Cell, topology: &mut Topology) {
+    with_standby(cell, topology);
+    topology.accepts_data_loss = false;
+    let database = &mut topology.servers[0];
+    if database.layout.kind().name == postgres::STANDBY.name {
+        database.layout = Layout::Nodes(&postgres::PAIR);
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flashlock_lab::server::postgres::STANDBY;
 use flashlock_lab::{LabError, Node};
 use tokio::time::sleep;
 
@@ -39,8 +40,8 @@ impl FaultTestbed {
 
     /// Kills the primary and promotes the standby.
     ///
-    /// With PostgreSQL, the service finds the new primary among the hosts of its URL. A MySQL URL
-    /// has one host, so the proxy plays the virtual IP address that moves to the new primary.
+    /// If the service's URL has both hosts, it finds the new primary among them. Otherwise the proxy
+    /// plays the virtual IP address that moves to the new primary.
     pub async fn fail_over(&self) -> Result<(), LabError> {
         let standby = self.standby();
         self.database.process.kill();
@@ -49,6 +50,8 @@ impl FaultTestbed {
             standby.administer("SELECT pg_promote()").await?;
         } else {
             standby.administer("RESET REPLICA ALL").await?;
+        }
+        if self.database.kind.name != STANDBY.name {
             self.tap.redirect(standby.ip);
         }
         Ok(())

@@ -1,16 +1,22 @@
 //! A group of buyers orders while the database's standby receives nothing.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use flashlock_lab::LabError;
 use futures::future::maybe_done;
 use futures::join;
+use tokio::time::sleep;
 
 use super::{GROUP, buy_group};
 use crate::buyers::Buyers;
 use crate::fault::{Cell, FaultTestbed, Injection};
+use crate::journal::{Journal, now};
 use crate::lifecycle::{Effect, Observation};
 use crate::record::Record;
+use crate::services::{Purchase, Sale, Services};
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(
     testbed: &FaultTestbed,
@@ -36,15 +42,51 @@ pub(super) async fn run(
     };
     let mut observation = join!(fault, purchases).0?;
 
-    // The unit of each lost order is sold again.
+    let mut has_missed_the_loss = false;
+    if injection == Injection::Enabled && !testbed.all.topology.accepts_data_loss {
+        has_missed_the_loss = !is_paused_for_a_late_buyer(services, &sale).await;
+        // The backend has the lost purchases, and sends them again before it lets other buyers in.
+        services
+            .operate(sale.activity, "resume")
+            .await
+            .map_err(LabError::other)?;
+        buy_group(services, &sale, "early").await;
+    }
+
+    // Otherwise, the unit of each lost order is sold again.
     let loses_orders = !cell.fault.breaks.is_empty();
     observation.note = cell.of.why.to_string();
     observation.effect = Some(Effect {
         oversold: if loses_orders { GROUP as i64 } else { 0 },
+        is_unexpected: has_missed_the_loss,
         ..Effect::default()
     });
 
     let buyers = Buyers::new(services, &sale, &record.trial);
     buyers.sell_out(&[]).await;
     Ok(observation)
+}
+
+/// Lets a buyer try until the sale is paused, or has sold a unit. The scenario's timeout bounds this.
+async fn is_paused_for_a_late_buyer(services: &Services, sale: &Sale<'_>) -> bool {
+    // The checks of the trial's own journal expect a sale that is never paused.
+    let sale = &Sale {
+        activity: sale.activity,
+        journal: &Journal::default(),
+    };
+    loop {
+        let purchase = Purchase {
+            user: "late",
+            key: 0,
+            due: now(),
+            sku: 0,
+        };
+        if services.attempt(sale, 0, &purchase).await.order.is_some() {
+            return false;
+        }
+        if services.is_paused(sale.activity).await {
+            return true;
+        }
+        sleep(RETRY_DELAY).await;
+    }
 }
