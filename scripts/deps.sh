@@ -5,7 +5,7 @@
 #   scripts/deps.sh           install missing packages with apt, using sudo unless run as root
 #   scripts/deps.sh --check   only list missing packages
 #   scripts/deps.sh --servers leave out the tools, which a comparison does not need
-#   scripts/deps.sh --tests   add what only `make test` needs, such as RabbitMQ and Galera
+#   scripts/deps.sh --tests   add what only the tests need, such as RabbitMQ and Galera
 #   scripts/deps.sh --browser install only what the browser tests need
 #   scripts/deps.sh --dist    install only what `make dist` needs
 #   scripts/deps.sh --extra   install only EXTRA_PACKAGES
@@ -33,7 +33,6 @@ case $mode in
     exit 2
     ;;
 esac
-command=${2-}
 
 # The tests set this to a directory that stands in for the system.
 root=${DPKG_ROOT-}
@@ -76,8 +75,6 @@ missing_for() {
     mysql)
         has_mysql && return
         echo 'MySQL is not installed: "make mysql" installs it from conda-forge.' >&2
-        # MariaDB stands in for it in the other commands.
-        [ "$command" = lab ] || missing_for mariadb
         ;;
     postgres) has_postgres || echo postgresql ;;
     rabbitmq) [ -x "$root"/usr/lib/rabbitmq/bin/rabbitmq-server ] || echo rabbitmq-server ;;

@@ -159,11 +159,9 @@ test_a_comparison_names_its_packages_before_sudo() {
   printed '^Installing .*: curl postgresql redis-server$'
 }
 
-test_mariadb_stands_in_only_for_a_missing_mysql() {
+test_mariadb_is_not_installed_for_a_missing_mysql() {
   expect 0 sh scripts/deps.sh --for compare --database mysql
-  printed '^Inst mariadb-server '
-  write_program "$root/usr/sbin/mysqld" 'echo mysqld Ver 8.0.40'
-  expect 0 sh scripts/deps.sh --for compare --database mysql
+  printed 'make mysql'
   never_printed mariadb
 }
 

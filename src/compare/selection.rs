@@ -32,11 +32,8 @@ pub(super) fn fit_to_open_files(plan: &mut Plan) -> Result<(), LabError> {
 
 /// Limits `plan` to the usable servers. Fails if the user has named one that is not.
 pub(super) fn select_installed(plan: &mut Plan, selection: &mut Selection) -> Result<(), LabError> {
-    if plan.servers == Servers::Lab {
-        plan.database = selection.database(plan.database);
-        if plan.named.database {
-            selection.require(plan.database.server().as_slice())?;
-        }
+    if plan.servers == Servers::Lab && plan.named.database {
+        selection.require(plan.database.server().as_slice())?;
     }
     if plan.servers == Servers::Lab && !plan.named.strategies {
         if plan.own_sale.is_none() && plan.locks.is_empty() {

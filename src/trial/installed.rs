@@ -17,15 +17,13 @@ use flashlock_service::domain::strategy::StrategyKind;
 use strum::IntoEnumIterator;
 
 use crate::definition::servers_of;
-use crate::run_directory::{
-    Environment, FAILED_SECTION, OUTDATED_SECTION, SKIPPED_SECTION, STAND_IN_FIELD,
-};
+use crate::run_directory::{Environment, FAILED_SECTION, OUTDATED_SECTION, SKIPPED_SECTION};
 
 /// The programs and files that each server needs.
 const REQUIREMENTS: [(&ServerKind, &[&str]); 7] = [
     (&POSTGRES, &["postgres", "initdb", "psql"]),
     (&MARIADB, &["mariadbd", "mariadb-install-db"]),
-    // MariaDB stands in for a missing MySQL.
+    // MariaDB's package also has a `mysqld`, so `mysql::program` looks for this one.
     (&MYSQL, &[]),
     (&REDIS, &["redis-server", "redis-cli"]),
     (&REDLOCK, &["redis-server", "redis-cli"]),
@@ -36,8 +34,6 @@ const REQUIREMENTS: [(&ServerKind, &[&str]); 7] = [
 /// Chooses among the installed servers, and remembers those that it had to skip.
 pub struct Selection {
     servers: BTreeMap<&'static str, Installation>,
-    /// Whether MariaDB runs although MySQL was requested.
-    has_stand_in: bool,
 }
 
 struct Installation {
@@ -52,13 +48,16 @@ struct Installation {
 enum Problem {
     Missing,
     Outdated(Outdated),
-    /// It did not start, with this error.
+    /// It cannot start, with this error.
     Failed(String),
 }
 
 impl Installation {
     fn problem(&self) -> Option<&Problem> {
         let inspect = || {
+            if self.kind.name == MYSQL.name && mysql::program().is_none() {
+                return Some(Problem::Failed(mysql::not_installed()));
+            }
             if self.files.iter().any(|file| named::find(file).is_none()) {
                 return Some(Problem::Missing);
             }
@@ -107,10 +106,7 @@ impl Selection {
         {
             return Err(error);
         }
-        Ok(Self {
-            servers,
-            has_stand_in: false,
-        })
+        Ok(Self { servers })
     }
 
     /// Fails unless all of `kinds` can be used.
@@ -142,20 +138,7 @@ impl Selection {
         self.servers.get(kind.name).is_some_and(|it| it.is_skipped)
     }
 
-    /// Returns the product that the lab runs for `requested`. MariaDB stands in for MySQL.
-    pub fn database(&mut self, requested: DatabaseKind) -> DatabaseKind {
-        if requested != DatabaseKind::Mysql || mysql::program().is_some() {
-            return requested;
-        }
-        print_notice(format_args!(
-            "MariaDB stands in for MySQL, which is not installed. {}",
-            mysql::HOW_TO_INSTALL
-        ));
-        self.has_stand_in = true;
-        DatabaseKind::Mariadb
-    }
-
-    /// Returns the sections of `environment.json` that record what was skipped or replaced.
+    /// Returns the sections of `environment.json` that record what was skipped.
     pub fn environment(&self) -> Environment {
         let mut environment = Environment::new();
         for server in self.servers.values().filter(|it| it.is_skipped) {
@@ -170,10 +153,6 @@ impl Selection {
                 .entry(section)
                 .or_default()
                 .insert(server.kind.name.to_string(), detail.to_string());
-        }
-        if self.has_stand_in {
-            let stand_in = (STAND_IN_FIELD.to_string(), DatabaseKind::Mysql.to_string());
-            environment.insert(MARIADB.name, [stand_in].into());
         }
         environment
     }

@@ -28,7 +28,7 @@ pub const MATRIX_SECTION: &str = "matrix";
 pub const SCENARIOS_FIELD: &str = "scenarios";
 /// The field of the section `mariadb` that tells MariaDB from MySQL, which share that section.
 const PRODUCT_FIELD: &str = "product";
-/// The field of the section `mariadb` that names the product which was requested instead.
+/// In runs up to 0.5.0, the field of the section `mariadb` that names the product which was requested instead.
 pub const STAND_IN_FIELD: &str = "stands_in_for";
 
 /// The field of the section `machine` that holds the time for which the servers' disk syncs a write.

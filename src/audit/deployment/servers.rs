@@ -45,10 +45,7 @@ impl Servers {
         secrets: &Secrets,
     ) -> Result<Self, LabError> {
         if product == DatabaseKind::Mysql && mysql::program().is_none() {
-            return Err(LabError::other(format!(
-                "MySQL is not installed. {} `--database mariadb` uses MariaDB instead.",
-                mysql::HOW_TO_INSTALL
-            )));
+            return Err(LabError::other(mysql::not_installed()));
         }
         let kind = product
             .server()

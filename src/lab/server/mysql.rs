@@ -40,6 +40,11 @@ pub(super) const REPLICA_SET: ReplicaSet = ReplicaSet {
 pub const HOW_TO_INSTALL: &str =
     "Name MySQL's mysqld with --server, or install it with `make mysql` in a checkout.";
 
+/// Returns the error for a `--database mysql` without MySQL.
+pub fn not_installed() -> String {
+    format!("MySQL is not installed. {HOW_TO_INSTALL} `--database mariadb` uses MariaDB instead.")
+}
+
 /// Returns MySQL's `mysqld`, if it is in `PATH` or where `make mysql` installs it. MariaDB's
 /// program of the same name does not count.
 pub fn program() -> Option<&'static Path> {

@@ -25,7 +25,7 @@ pub struct FaultPlan {
     /// Run one scenario per fault without injecting it, to check that none is reported as confirmed
     #[arg(long, hide = true, alias = "dry-run")]
     pub spare: bool,
-    /// Database that stores the orders. MariaDB stands in for MySQL if that is not installed
+    /// Database that stores the orders
     #[arg(long, default_value_t, value_parser = DatabaseKind::parser(|it| it.server().is_some()))]
     #[serde(
         default,

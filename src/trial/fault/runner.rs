@@ -44,17 +44,13 @@ pub fn run<'a>(plan: &'a FaultPlan, out: &'a Path) -> LocalBoxFuture<'a, Result<
         }
 
         let mut selection = Selection::new()?;
-        let database = selection.database(plan.database);
-        let server = database.server();
+        let server = plan.database.server();
         let server = server.ok_or(LabError::other("fault scenarios need a database server"))?;
         selection.require(&[server])?;
         for strategy in &plan.strategies {
             selection.require(servers_of(*strategy))?;
         }
-        let mut plan = FaultPlan {
-            database,
-            ..plan.clone()
-        };
+        let mut plan = plan.clone();
         if plan.only.is_empty() && plan.strategies.is_empty() {
             plan.strategies = selection.strategies();
         }
@@ -68,7 +64,12 @@ pub fn run<'a>(plan: &'a FaultPlan, out: &'a Path) -> LocalBoxFuture<'a, Result<
         let mut environment = selection.environment();
         environment.extend([planned_scenarios(cells.len())]);
         describe(out, &[lab.start(server, &[]).await?], environment).await?;
-        let runner = CellRunner::new(&lab, database, RunConditions::default(), injection(&plan));
+        let runner = CellRunner::new(
+            &lab,
+            plan.database,
+            RunConditions::default(),
+            injection(&plan),
+        );
         run_jobs(&runner, jobs(&cells, out)).await
     })
 }

@@ -187,7 +187,6 @@ fn assert_conditions_combine(database: &str) {
          --blocks 1 --stock 20 --crowd 16 --rtt-ms 2 --processes 3 --skus 2 --vary hold_ms=50"
     );
     let (report, output) = compare(&options, None);
-    assert!(!output.contains("stands in"), "{output}");
     let header = "3 service processes, 2 ms added to each round trip, 50 ms of work per order under the lock, 2 SKUs";
     assert!(output.contains(header), "{output}");
 

@@ -107,7 +107,6 @@ fn assert_every_fault_meets_its_prediction(database: &str) {
     }
     let faults = run(command().args(["--database", database]).args(&scenarios), 0);
     assert_eq!(faults.rows.len(), scenarios.len());
-    assert!(!faults.output.contains("stands in"), "{}", faults.output);
 
     assert_lock_misuse_oversells(&faults);
     assert_the_queue_loses_only_what_redis_lost(&faults);
@@ -210,7 +209,6 @@ fn assert_a_clock_step_oversells_unless_fenced(database: &str) {
     let mut command = command();
     command.args(["--database", database]);
     let faults = run(command.args(guards.map(|(guard, _)| scenario(guard))), 0);
-    assert!(!faults.output.contains("stands in"), "{}", faults.output);
 
     for (guard, verdict) in guards {
         let check = &faults.row(&scenario(guard))["checks"]["S1"];
@@ -230,20 +228,36 @@ fn a_step_of_mysqls_clock_oversells_unless_the_write_is_fenced() {
 }
 
 #[test]
-fn mariadb_stands_in_for_a_missing_mysql_and_says_so() {
+fn a_missing_mysql_is_an_error_that_says_how_to_install_it() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(
+        dir.path().join("sale.toml"),
+        "stock = 5\ndatabase = 'mysql'",
+    )
+    .unwrap();
+    for arguments in [
+        "faults --database mysql",
+        "compare --database mysql",
+        "compare --database mysql --strategies db-version --replicated",
+        "compare --requirements sale.toml",
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_flashlock"));
+        command.args(arguments.split(' ')).current_dir(&dir);
+        command.env("PATH", "/usr/bin:/bin");
+        let Finished { code, output } = finish(command.env("TOPOLOGY_TOOLS", "/nonexistent"));
+        assert_eq!(code, Some(2), "{arguments}: {output}");
+        assert!(output.contains("make mysql"), "{arguments}: {output}");
+    }
+}
+
+#[test]
+fn an_oversell_on_mariadb_names_the_buyers_of_the_lost_updates() {
     let scenarios = [
         "holder_pause.redis-set-nx.none.write",
         "holder_pause.redis-set-nx.fence.commit",
     ];
-    let mut command = command();
-    command.args(["--database", "mysql"]).args(scenarios);
-    command.env("PATH", "/usr/bin:/bin");
-    let faults = run(command.env("TOPOLOGY_TOOLS", "/nonexistent"), 0);
+    let faults = run(command().args(["--database", "mariadb"]).args(scenarios), 0);
 
-    let output = &faults.output;
-    let first_line = output.lines().next().unwrap();
-    assert!(first_line.contains("standing in for MySQL"), "{output}");
-    assert!(output.contains("make mysql"), "{output}");
     let environment = &report_json(faults.dir.path())["environment"];
     assert_eq!(environment["mariadb"]["product"], "mariadb");
     let explanation = faults.row(scenarios[0])["checks"]["S1"]["says"].to_string();
