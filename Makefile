@@ -38,8 +38,10 @@ help:
 	@echo 'make bench     Measure overhead against raw servers (ARGS=flow, overload, opening, round-trips, generator, designs, refuse, book, mysql, tls, grow, backlog, console, shop, ordinary, java-spike, java-map, recipes, cold-start, adapter or baseline)'
 	@echo 'make peers     Fetch the Python and Node lock libraries and Curator for examples/adapters'
 	@echo 'make test-quick'
-	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names (1 minute after the build)'
-	@echo 'make test      Run the linters and every test that needs only servers from Debian, as CI does (60 to 80 minutes cold)'
+	@echo '               Run the unit tests and a few tests on real servers, or those that ARGS names'
+	@echo 'make test      Lint, and test the service, the locks, a comparison and the web pages'
+	@echo 'make test-extended'
+	@echo '               Test audit, verify, the incidents, the examples and the long fault trials. CI runs this and make test'
 	@echo 'make test-topologies'
 	@echo '               Run the tests that need Maven, Go, conda-forge or the last release: MySQL, Kafka, k6, Compose,'
 	@echo '               generated clients and the rolling upgrade (about an hour after the builds)'
@@ -181,10 +183,9 @@ browser:
 	@bash scripts/deps.sh --browser
 	npm install --silent --no-save --prefer-offline --prefix target/browser playwright-core@1.66.1 axe-core@4.14.2
 
-BROWSER_TESTS := node --test-reporter=spec tests/browser/all.mjs
 test-browser: deps browser
 	$(CARGO) build --locked
-	$(BROWSER_TESTS)
+	node --test-reporter=spec tests/browser/all.mjs
 
 bench: deps
 	$(CARGO) bench --locked --bench speed -- $(ARGS)
@@ -197,7 +198,7 @@ peers:
 		EXTRA_PACKAGES='libcurator-recipes-java libjackson2-databind-java default-jdk-headless' sh scripts/deps.sh --extra
 	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java)
 
-LINTED := check build build-tests check-library test test-units test-quick test-browser test-topologies soak
+LINTED := check build build-tests check-library test test-extended test-units test-quick test-browser test-topologies soak
 $(LINTED): export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/.ci/rustc
 $(LINTED): export CLIPPY_ARGS := -Dwarnings
 
@@ -217,34 +218,22 @@ check-library:
 	$(CARGO) check --package flashlock --no-default-features --features lock-redis --locked
 
 # Many tests wait for servers.
-test test-quick soak: export RUST_TEST_THREADS ?= 6
+test test-extended test-quick soak: export RUST_TEST_THREADS ?= 6
 # The servers keep their files in memory, if it has 4 GiB free and can hold programs.
 TEST_TMPDIR = $(shell findmnt -nbo AVAIL -O nonoexec /dev/shm 2>/dev/null | awk '$$1 > 2^32 { print "/dev/shm"; exit }')
 IN_MEMORY = TMPDIR=$(or $(TMPDIR),$(TEST_TMPDIR),/tmp)
 TESTS = $(IN_MEMORY) $(CARGO) test --locked --config 'target."cfg(unix)".runner="$(CURDIR)/.ci/test-runner"'
-LINTERS := lint-python lint-js lint-java lint-go lint-shell
 
-# `#[ignore]` selects the tier: this runs the tests that are not ignored. See tests/all.rs.
+.PHONY: test-extended
 test:
-	@mkdir -p target && : >target/test-phases.txt && .ci/phase build
-	@# The servers and the browser are installed, and the linters run, while the compiler runs.
-	{ $(MAKE) test-deps && $(MAKE) browser openapi-linters shop-drivers $(LINTERS) test-installer test-batcher; } & \
-		others=$$!; $(MAKE) build-tests; built=$$?; wait $$others && exit $$built
-	@.ci/phase concurrent-tests
-	$(TESTS) --test all -- --skip ::alone::
-	@.ci/phase tests-alone
-	@# These tests leave a core idle, on which the unit tests, the benchmarks and the documentation are compiled.
-	CARGO_BUILD_JOBS=1 chrt --idle 0 $(MAKE) check & checks=$$!; \
-		$(TESTS) --test all -- --test-threads 1 ::alone:: && wait $$checks
-	@.ci/phase units-and-browser
-	$(MAKE) test-units & units=$$!; $(IN_MEMORY) $(BROWSER_TESTS) && wait $$units
-	@.ci/phase
-	@echo 'The slowest tests of target/test-times.txt, in seconds:'; sort -rn target/test-times.txt | sed -n 1,10p
+	@$(IN_MEMORY) CARGO=$(CARGO) bash scripts/test.sh core
+
+test-extended:
+	@$(IN_MEMORY) CARGO=$(CARGO) bash scripts/test.sh extended
 
 .PHONY: test-deps test-units openapi-linters shop-drivers
 test-deps:
 	@bash scripts/deps.sh --tests
-	@mkdir -p target && : >target/test-times.txt
 
 shop-drivers:
 	examples/shops/python/install.sh
@@ -257,7 +246,7 @@ test-installer:
 	bash tests/installer.sh
 
 lint-shell:
-	shellcheck --external-sources .ci/phase .ci/prepare .ci/release benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
+	shellcheck --external-sources .ci/phase .ci/prepare .ci/release .ci/run benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
 
 test-units:
 	$(TESTS) --lib

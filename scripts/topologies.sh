@@ -16,10 +16,11 @@
 # from the Git history and kept in TOPOLOGY_TOOLS, unless FLASHLOCK_RELEASED_BIN names one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# shellcheck source=scripts/steps.sh
+. scripts/steps.sh
 
 tools=${TOPOLOGY_TOOLS:-/var/tmp/flashlock-topologies-$(id -u)}
 released=${RELEASED:-$(sed -n 's/^RELEASED ?= //p' Makefile)}
-failed_steps=()
 
 export PATH=$tools/bin:$PATH
 export KAFKA_LIBS=$tools/kafka
@@ -28,20 +29,6 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-4}
 fail() {
     echo "$*" >&2
     exit 2
-}
-
-# Usage: step TITLE COMMAND...
-step() {
-    echo "== $1"
-    # Bash would ignore `set -e` in the command if it were part of a condition.
-    set +e
-    (
-        set -e
-        "${@:2}"
-    )
-    # shellcheck disable=SC2181
-    [ $? = 0 ] || failed_steps+=("$1")
-    set -e
 }
 
 create_tools_directory() {
@@ -124,7 +111,4 @@ case $* in
         ;;
 esac
 
-if [ ${#failed_steps[@]} != 0 ]; then
-    printf 'FAILED: %s\n' "${failed_steps[@]}" >&2
-    exit 1
-fi
+exit_if_any_failed

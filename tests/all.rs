@@ -1,7 +1,7 @@
 //! All tests in one program, so that slow ones fill each other's pauses, and share the lab of the process.
 //!
-//! `make test` runs the tests that are not ignored, and `make test-topologies` those that are. Both
-//! run the tests in modules named `alone` last and one at a time.
+//! `scripts/test.sh` divides the tests that are not ignored between `make test` and `make test-extended`.
+//! `make test-topologies` runs the ignored ones. Each runs its modules named `alone` last, one test at a time.
 //!
 //! The core sale tests run every strategy on PostgreSQL. On SQLite and MariaDB they run the database
 //! strategies, `redis-set-nx` and `redis-lua`. One scenario of every fault runs on PostgreSQL, MariaDB and

@@ -47,4 +47,5 @@ jobs:
         with:
           maven-version: 3.10.3
       - run: .ci/prepare
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/run

@@ -13,7 +13,7 @@ use crate::{program, server};
 /// Publishing a run changes the files that are left out.
 const CHANGES: &str = r#"[[ $(git rev-parse HEAD) = "$COMMIT"* ]] &&
     git status --porcelain -uno -- :/ ':/!docs/results' ':/!src/analysis/run/published.json' \
-        ':/!src/service/domain/strategy/published.json' ':/!docs/incidents.md'"#;
+        ':/!src/service/domain/strategy/published.json'"#;
 
 /// Returns the section `machine` of the run in `out`.
 pub async fn describe(out: &Path) -> io::Result<Facts> {
