@@ -50,6 +50,7 @@ help:
 	@echo 'make test-install'
 	@echo '               Install the last commit from a package and from Git, and run it outside the checkout'
 	@echo 'make test-dist Test the package, the first run and the image in minimal roots (ARGS=package, debian-13 or container)'
+	@echo 'make openapi   Rewrite docs/openapi.json from the service'
 	@echo 'make soak      Sell for two minutes under random faults, then check the invariants'
 	@echo '               (SOAK_S=600 runs longer, and SOAK_SEED=7 repeats a sequence of faults)'
 	@echo 'make lab       Start servers and print their URLs until Ctrl-C (ARGS="--only redis,postgres")'
@@ -198,7 +199,7 @@ peers:
 		EXTRA_PACKAGES='libcurator-recipes-java libjackson2-databind-java default-jdk-headless' sh scripts/deps.sh --extra
 	javac @examples/adapters/curator.args -d target/peers/classes $(addprefix examples/adapters/java/,Kit.java CuratorAdapter.java)
 
-LINTED := check build build-tests check-library test test-extended test-units test-quick test-browser test-topologies soak
+LINTED := openapi check build build-tests check-library test test-extended test-units test-quick test-browser test-topologies soak
 $(LINTED): export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/.ci/rustc
 $(LINTED): export CLIPPY_ARGS := -Dwarnings
 
@@ -247,6 +248,10 @@ test-installer:
 
 lint-shell:
 	shellcheck --external-sources .ci/phase .ci/prepare .ci/release .ci/run benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
+
+.PHONY: openapi
+openapi:
+	WRITE_OPENAPI=1 $(TESTS) --test all -- docs::the_openapi_document_is_current
 
 test-units:
 	$(TESTS) --lib

@@ -1,4 +1,4 @@
-# Compares the strategies in a container, and leaves the report under run/. See docs/install.md.
+# Compares the strategies in a container, and leaves the report under run/. See docs/getting-started.md.
 #   docker compose -f compose/compare.yaml run --build --rm flashlock compare
 name: flashlock-compare
 

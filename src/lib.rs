@@ -19,8 +19,7 @@
 #[doc(inline)]
 pub use flashlock_lock as lock;
 
-/// Compiles the examples in the READMEs.
+/// Compiles the example in the manual.
 #[cfg(all(doctest, feature = "lock-redis"))]
-#[doc = include_str!("../README.md")]
-#[doc = include_str!("../README.zh.md")]
-struct Readme;
+#[doc = include_str!("../docs/locks.md")]
+struct Manual;

@@ -3,7 +3,7 @@
 # It needs root or user namespaces, Debian's packages, PyPI and conda-forge.
 # Usage: dist.sh DIRECTORY [PART...]
 #
-#   package    installs the Debian package, and runs the examples of the README
+#   package    installs the Debian package, and runs the examples of the manual
 #   debian-13  runs `make compare` as an ordinary user, with /tmp in memory and the usual ports taken
 #   container  runs the Dockerfile's stage `compare` with Docker's default capabilities
 #

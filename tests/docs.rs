@@ -7,7 +7,7 @@ use std::process::Command;
 
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::StrategyKind;
-use serde_json::json;
+use serde_json::{Value, json};
 use strum::{IntoEnumIterator, VariantNames};
 
 use crate::service::shop::Shop;
@@ -67,10 +67,18 @@ fn an_ignored_test_names_what_it_needs() {
 
 #[test]
 fn links_lead_somewhere() {
-    for page in files("docs".as_ref(), ".md")
-        .into_iter()
-        .chain(["README.md", "README.zh.md", "CHANGELOG.md"].map(PathBuf::from))
-    {
+    let mut pages = [
+        files("docs".as_ref(), ".md"),
+        files("examples".as_ref(), ".md"),
+    ]
+    .concat();
+    pages.retain(|page| {
+        !page
+            .iter()
+            .any(|it| it == "node_modules" || it == "packages")
+    });
+    pages.extend(["README.md", "README.zh.md", "CHANGELOG.md"].map(PathBuf::from));
+    for page in pages {
         let text = read(&page);
         for link in text
             .split("](")
@@ -108,6 +116,50 @@ fn links_lead_somewhere() {
             );
         }
     }
+}
+
+#[test]
+fn every_page_that_the_program_names_exists() {
+    let sources = [files("src".as_ref(), ".rs"), files("src".as_ref(), ".ftl")].concat();
+    for source in sources {
+        let text = read(&source);
+        let words = text.split(|it: char| !it.is_ascii_alphanumeric() && !"/-_.".contains(it));
+        for path in words.map(|word| word.trim_end_matches('.')) {
+            let is_page = path.ends_with(".md")
+                && (path.starts_with("docs/") || path.starts_with("examples/"));
+            assert!(
+                !is_page || Path::new(path).exists(),
+                "{}: {path}",
+                source.display()
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_openapi_document_is_current_and_the_manual_lists_its_routes() {
+    const PATH: &str = "docs/openapi.json";
+    let shop = Shop::open("sqlite", 1, "").await;
+    let served = shop.get(0, "/openapi.json").await.body;
+    if std::env::var_os("WRITE_OPENAPI").is_some() {
+        std::fs::write(PATH, format!("{served:#}\n")).unwrap();
+    }
+    let stored: Value = serde_json::from_str(&read(PATH)).unwrap();
+    assert!(stored == served, "{PATH} is outdated: run make openapi");
+
+    let mut routes = BTreeMap::new();
+    for (path, methods) in served["paths"].as_object().unwrap() {
+        for (method, operation) in methods.as_object().unwrap() {
+            let scope = operation["tags"][0].as_str().unwrap();
+            routes.insert(format!("{} {path}", method.to_uppercase()), scope);
+        }
+    }
+    let manual = read("docs/rest-api.md");
+    let listed = table_with(&manual, "Scope").into_iter();
+    assert_eq!(
+        BTreeMap::from_iter(listed.map(|(route, row)| (route.to_string(), row[1]))),
+        routes
+    );
 }
 
 #[test]
@@ -225,8 +277,8 @@ fn alerts_fire_when_they_should() {
     assert!(ran.status.success(), "{ran:?}");
 }
 
-pub const GUIDE: &str = "docs/guides/deduct-stock.md";
-pub const CONVERSION_GUIDE: &str = "docs/guides/convert-a-shop.md";
+pub const GUIDE: &str = "examples/guides/deduct-stock.md";
+pub const CONVERSION_GUIDE: &str = "examples/guides/convert-a-shop.md";
 
 /// Returns the contents of a page's code blocks in one language.
 pub fn code_blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
@@ -256,7 +308,7 @@ fn the_guides_quote_the_spring_shops() {
     for (page, shop) in [
         (GUIDE, "one-unit"),
         (CONVERSION_GUIDE, "one-unit"),
-        ("docs/guides/sell-a-real-order.md", "recipes"),
+        ("examples/guides/sell-a-real-order.md", "recipes"),
     ] {
         let sources = files(format!("examples/shops/{shop}/src/main").as_ref(), "");
         let source = words(&sources.iter().map(read).collect::<String>());
@@ -283,6 +335,8 @@ fn table_rows(page: &str) -> Vec<Vec<&str>> {
 }
 
 const READMES: [&str; 2] = ["README.md", "README.zh.md"];
+const RESULTS: &str = "docs/results.md";
+const STRATEGIES_REPORT: &str = "docs/results/replicated/report.md";
 
 /// Returns the number with which a table cell begins, as it is printed, unless it has none.
 fn number(cell: &str) -> Option<&str> {
@@ -295,10 +349,7 @@ fn outcome(cell: &str) -> (Vec<f64>, bool) {
     let words = cell.split(|it: char| !it.is_ascii_digit() && it != '.');
     let mut numbers = Vec::from_iter(words.filter_map(|word| word.parse().ok()));
     numbers.sort_by(f64::total_cmp);
-    (
-        numbers,
-        cell.contains("o recovery") || cell.contains("未恢复"),
-    )
+    (numbers, cell.contains("o recovery"))
 }
 
 fn published<'a>(report: &'a str, name: &str, column: &str) -> Option<&'a str> {
@@ -315,17 +366,16 @@ fn published_cell<'a>(report: &'a str, name: &str, column: &str) -> &'a str {
     cell.unwrap_or_else(|| panic!("the report has no {column} of {name}"))
 }
 
-/// Returns the rows of a README's two tables of figures, by the name that ends their first cell.
-fn figure_tables(readme: &str) -> [BTreeMap<&str, Vec<&str>>; 2] {
-    let named = |row: Vec<&'_ str>| row[0].ends_with('`');
-    let tables = readme.split("\n\n").map(table_rows);
-    let tables = tables.filter(|rows| rows.last().cloned().is_some_and(named));
-    let tables = Vec::from_iter(tables.map(|rows| {
-        let rows = rows.into_iter().skip(2);
-        rows.map(|row| (row[0].rsplit('`').nth(1).unwrap(), row))
-            .collect()
-    }));
-    tables.try_into().unwrap()
+/// Returns the rows of the first table whose header contains `heading`, by the code in their first cell.
+fn table_with<'a>(page: &'a str, heading: &str) -> BTreeMap<&'a str, Vec<&'a str>> {
+    let mut tables = page.split("\n\n").map(table_rows);
+    let table = tables.find(|rows| {
+        rows.first()
+            .is_some_and(|header| header.concat().contains(heading))
+    });
+    let rows = table.expect(heading).into_iter().skip(2);
+    rows.map(|row| (row[0].rsplit('`').nth(1).unwrap(), row))
+        .collect()
 }
 
 /// Returns the ratios of the conditional update's rate to the fastest lock's and to Redisson's.
@@ -341,87 +391,130 @@ fn ratios_of_the_update(report: &str) -> [String; 2] {
 }
 
 #[test]
-fn the_readmes_have_the_figures_and_the_chart_of_the_published_libraries() {
-    const CHART: &str = "docs/results/locks/charts/locks.svg";
-    let svg = read(CHART);
+fn the_results_have_the_figures_and_the_chart_of_the_published_libraries() {
+    const CHART: &str = "results/locks/charts/locks.svg";
+    let svg = read(format!("docs/{CHART}"));
     let charted = Vec::from_iter(svg.lines().filter_map(|line| {
         let (_, text) = line.strip_suffix("</text>")?.split_once('>')?;
         Some(text)
     }));
     let report = read("docs/results/locks/report.md");
+    let page = read(RESULTS);
+    assert!(page.contains(CHART));
+
+    let libraries = table_with(&page, "Lease (s)");
+    assert_eq!(libraries.len(), 10);
+    for (name, row) in &libraries {
+        let figures = ["Orders/s", "p99 (ms)", "Outage, process killed (s)"]
+            .map(|column| published(&report, name, column).unwrap());
+        assert_eq!(row[1..4], figures, "{name}");
+        for (index, column) in [
+            (4, "Outage, node killed (s)"),
+            (5, "Outage, node frozen (s)"),
+            (6, "Lease (s)"),
+        ] {
+            let expected = published_cell(&report, name, column);
+            assert_eq!(outcome(row[index]), outcome(expected), "{column} of {name}");
+        }
+        let bars = [*name, figures[0], figures[1]];
+        assert!(charted.windows(3).any(|it| it == bars), "{bars:?}");
+    }
+
     let on_mysql = read("docs/results/locks-mysql/report.md");
-    let ratios = [&report, &on_mysql].map(|report| ratios_of_the_update(report));
+    let sentence = page
+        .lines()
+        .find(|it| it.contains("as fast as Redisson"))
+        .unwrap();
+    for ratio in [&report, &on_mysql]
+        .map(|it| ratios_of_the_update(it))
+        .as_flattened()
+    {
+        let mut words = sentence.split(' ').map(|it| it.trim_end_matches('.'));
+        assert!(words.any(|word| word == ratio), "{ratio}");
+    }
+}
 
-    for path in READMES {
-        let readme = read(path);
-        let [libraries, _] = figure_tables(&readme);
-        assert_eq!(libraries.len(), 10, "{path}");
-        for (name, row) in &libraries {
-            let figures = ["Orders/s", "p99 (ms)", "Outage, process killed (s)"]
-                .map(|column| published(&report, name, column).unwrap());
-            assert_eq!(row[2..5], figures, "{path}: {name}");
-            for (index, column) in [
-                (5, "Outage, node killed (s)"),
-                (6, "Outage, node frozen (s)"),
-                (7, "Lease (s)"),
-            ] {
-                let expected = published_cell(&report, name, column);
-                assert_eq!(
-                    outcome(row[index]),
-                    outcome(expected),
-                    "{path}: {column} of {name}"
-                );
-            }
-            let bars = [*name, figures[0], figures[1]];
-            assert!(charted.windows(3).any(|it| it == bars), "{bars:?}");
-        }
+/// Asserts that each numbered cell of `row` has the figure of that column in the replicated run.
+fn assert_published(name: &str, row: &[&str], columns: &[(usize, &str)]) {
+    let report = read(STRATEGIES_REPORT);
+    for (index, column) in columns {
+        assert_eq!(
+            number(row[*index]),
+            published(&report, name, column),
+            "{column} of {name}"
+        );
+    }
+}
 
-        let (opening, _) = readme.split_once("\n## ").unwrap();
-        for ratio in ratios.as_flattened() {
-            let mut words = opening
-                .split_whitespace()
-                .map(|it| it.trim_end_matches('.'));
-            assert!(words.any(|word| word == ratio), "{path}: {ratio}");
+#[test]
+fn the_results_have_the_figures_of_the_published_strategies() {
+    let page = read(RESULTS);
+    let strategies = table_with(&page, "p50 (ms)");
+    assert_eq!(
+        strategies.len(),
+        StrategyKind::iter().count() - 1,
+        "all but the control"
+    );
+    for (name, row) in strategies {
+        assert_published(
+            name,
+            &row,
+            &[(1, "Batched, Orders/s"), (2, "Unbatched, Orders/s")],
+        );
+        if !row[3..5].concat().is_empty() {
+            assert_published(name, &row, &[(3, "p50 (ms)"), (4, "p99 (ms)")]);
         }
-        assert!(readme.contains(CHART), "{path}");
+    }
+
+    let outages = table_with(&page, "Holder frozen");
+    assert_eq!(outages.len(), 7);
+    for (name, row) in outages {
+        let columns = [
+            (2, "Outage, holder killed"),
+            (3, "Outage, holder frozen"),
+            (4, "Outage, node killed"),
+            (5, "Outage, node frozen"),
+        ];
+        assert_published(name, &row, &columns);
     }
 }
 
 #[test]
 fn the_readmes_have_the_figures_of_the_published_strategies() {
-    let report = read("docs/results/replicated/report.md");
+    let report = read(STRATEGIES_REPORT);
     for path in READMES {
         let readme = read(path);
-        let [_, strategies] = figure_tables(&readme);
+        let strategies = table_with(&readme, "p99");
         assert_eq!(strategies.len(), 7, "{path}");
         for (name, row) in strategies {
-            for (index, column) in [
-                (2, "Unbatched, Orders/s"),
-                (3, "p99 (ms)"),
-                (5, "Outage, holder killed"),
-                (6, "Outage, node killed"),
-            ] {
-                let expected = published(&report, name, column);
-                assert_eq!(number(row[index]), expected, "{path}: {column} of {name}");
-            }
+            let columns = [
+                (2, "Batched, Orders/s"),
+                (3, "Unbatched, Orders/s"),
+                (4, "p99 (ms)"),
+                (6, "Outage, holder killed"),
+            ];
+            assert_published(name, &row, &columns);
+
+            // The run freezes a lock's holder before its write, and the others before their COMMIT.
+            let measured = number(row[7]).unwrap_or(row[8]);
+            let frozen = published_cell(&report, name, "Outage, holder frozen");
+            assert_eq!(outcome(measured), outcome(frozen), "{path}: {name}");
         }
     }
 }
 
-/// The README's table has seven strategies, and `docs/strategies.md` cites its report for the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_api_has_the_figures_of_the_published_strategies() {
-    const REPORT: &str = "docs/results/replicated/report.md";
     let shop = Shop::open("sqlite", 1, "").await;
     let response = shop.get(0, "/v1/strategies").await;
     let strategies = response.body.as_array().unwrap();
-    let report = read(REPORT);
-    let readme = read("README.md");
-    let [_, classic] = figure_tables(&readme);
+    let report = read(STRATEGIES_REPORT);
+    let page = read(RESULTS);
+    let rates = table_with(&page, "p50 (ms)");
+    let outages = table_with(&page, "Holder frozen");
     let parse = |printed: Option<&str>| printed.map(|it| it.replace(',', "").parse().unwrap());
     let (_, latencies) = report.split_once("| Latency at ").unwrap();
-    let (buyers_per_s, latencies) = latencies.split_once(' ').unwrap();
-    let latencies = table_rows(latencies.split_once("\n\n").unwrap().0);
+    let (buyers_per_s, _) = latencies.split_once(' ').unwrap();
     assert_eq!(strategies.len(), StrategyKind::iter().count());
 
     for strategy in strategies {
@@ -430,14 +523,13 @@ async fn the_api_has_the_figures_of_the_published_strategies() {
             assert_eq!(strategy.get("published"), None);
             continue;
         }
-        let printed = match classic.get(name) {
-            Some(row) => [2, 3, 5, 6].map(|index| number(row[index])),
-            None => {
-                let latency = latencies.iter().find(|row| row[0] == name);
-                let rate = published(&report, name, "Unbatched, Orders/s");
-                [rate, latency.map(|row| row[2]), None, None]
-            }
-        };
+        let outage = |index: usize| number(outages.get(name)?[index]);
+        let printed = [
+            number(rates[name][2]),
+            number(rates[name][4]),
+            outage(2),
+            outage(4),
+        ];
         let figures = &strategy["published"];
         let served = [
             "orders_per_s",
@@ -453,7 +545,7 @@ async fn the_api_has_the_figures_of_the_published_strategies() {
         );
 
         let conditions = &figures["conditions"];
-        assert_eq!(conditions["report"], REPORT);
+        assert_eq!(conditions["report"], STRATEGIES_REPORT);
         assert_eq!(conditions["database"], "postgres");
         assert_eq!(conditions["replicated"], true);
         assert_eq!(conditions["batch_max"], 1);

@@ -1,4 +1,4 @@
-// The adapter's side of the protocol in docs/verify.md, shared by the Node adapters.
+// The adapter's side of the protocol in docs/tools/verify-reference.md, shared by the Node adapters.
 
 import process from "node:process";
 import { createInterface } from "node:readline";

@@ -1,4 +1,4 @@
-"""The adapter's side of the protocol in docs/verify.md, shared by the Python adapters."""
+"""The adapter's side of the protocol in docs/tools/verify-reference.md, shared by the Python adapters."""
 
 from __future__ import annotations
 

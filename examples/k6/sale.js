@@ -2,8 +2,17 @@
 //
 //   k6 run -e TARGET=http://HOST:8080 -e STOCK=1000 -e RATE=500 -e SECONDS=10 examples/k6/sale.js
 //
-// It creates real orders and payments. docs/real-deployments.md lists all variables, and explains
-// how to audit the sale afterwards.
+// It needs k6 1.0, and creates real orders and payments. It fails if a purchase stays undecided for 30 s, or
+// if k6 could not send every buyer. Afterwards, it prints the command that checks the sale.
+//
+//   TARGET                    the base URLs, separated by commas
+//   RATE, SECONDS             the buyers per second (500), and for how long they arrive (10)
+//   VUS                       the virtual users to start with (200); k6 adds up to ten times as many
+//   STRATEGY, SKU, STOCK      the activity (db-conditional-update, tea, 1000)
+//   TERMS                     its other settings as JSON, such as {"booking":"async"}
+//   ACTIVITY                  the id of an existing activity, when several machines share the load
+//   PAY_SHARE, CANCEL_SHARE   the shares of winners who pay (0.8) and who cancel (0.1)
+//   FLASHLOCK_OPERATOR_TOKEN, and optionally FLASHLOCK_CALLER_TOKEN and FLASHLOCK_PAYMENT_TOKEN
 
 /* global __ENV */
 import { check, fail, sleep } from "k6";

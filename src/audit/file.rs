@@ -1,4 +1,4 @@
-//! The shop file, which `docs/audit-file.md` describes.
+//! The shop file, which `docs/tools/shop-file.md` describes.
 
 pub(super) mod action;
 pub(super) mod catalog;

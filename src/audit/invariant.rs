@@ -82,7 +82,7 @@ impl Symptom {
         self.into()
     }
 
-    /// Returns the id of the invariant, as in `docs/faults.md`.
+    /// Returns the id of the invariant, as in `docs/method.md`.
     pub(super) fn invariant(self) -> Option<&'static str> {
         match self {
             Self::Oversold => Some("S1"),

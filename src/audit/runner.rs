@@ -1,4 +1,12 @@
 //! Runs the planned trials within the time limit, and repeats those that need it.
+//!
+//! A trial must not be blamed for what an earlier one has left behind:
+//!
+//! - After a fault, every process must sell again. Otherwise the fault gets the finding, and the shop restarts.
+//! - A crash or an error that follows earlier faults is repeated on restarted processes (`blame`).
+//! - If a job has changed the orders of the saved state, as when they expire, the run is unjudged. The
+//!   trial is repeated, like all later ones, from the state before the first purchase.
+//! - A finding is confirmed once it has occurred twice at one position.
 
 mod blame;
 

@@ -37,7 +37,7 @@ const EXIT_ERROR: u8 = 2;
 #[command(
     name = "flashlock",
     version,
-    about = "Compare flash-sale designs on real servers, run a sale, and test your own shop or lock", after_help = help::MAIN
+    about = "A flash-sale service, and a comparison of its strategies on real servers", after_help = help::MAIN
 )]
 enum Command {
     /// Compare the strategies' correctness, throughput and latency under the same load
@@ -49,7 +49,7 @@ enum Command {
     Serve(Box<Config>),
     /// Test your own shop for oversells, in any language and without changing its code
     ///
-    /// FILE describes how to start the shop, buy from it and read its books; see docs/audit.md.
+    /// FILE describes how to start the shop, buy from it and read its books; see docs/tools/audit.md.
     /// Exits with status 0 without defects, 1 with a defect, 2 if the file or the shop does not
     /// work, and 3 if the result is inconclusive.
     #[command(after_help = help::AUDIT)]
@@ -67,7 +67,7 @@ enum Command {
     /// Check a lock for known mistakes with leases and ownership, and sell under it with faults
     ///
     /// COMMAND is an adapter: a small program that wraps the library and speaks JSON lines, as
-    /// described in docs/verify.md. Exits with status 0 without defects, 1 with a defect, 2 if the
+    /// described in docs/tools/verify-reference.md. Exits with status 0 without defects, 1 with a defect, 2 if the
     /// adapter is faulty, and 3 if the result is inconclusive.
     #[command(after_help = help::VERIFY)]
     Verify {

@@ -1,7 +1,7 @@
 //! Runs a lock library of any language, for `verify` and `compare`.
 //!
 //! An *adapter* is a child process that wraps the library and speaks the protocol of
-//! `docs/verify.md`. Waiting, retries and renewal are left to the library.
+//! `docs/tools/verify-reference.md`. Waiting, retries and renewal are left to the library.
 
 mod backend;
 mod client;

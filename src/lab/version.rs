@@ -99,7 +99,7 @@ impl Query {
                 "Run `conda create -p DIR -c conda-forge {package}`, and add `--server DIR/bin/{}`.",
                 self.program
             ),
-            None => "The container in docs/install.md has a newer one.".to_string(),
+            None => "The container in docs/getting-started.md has a newer one.".to_string(),
         }
     }
 }

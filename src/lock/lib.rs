@@ -95,6 +95,14 @@
 //! blocks other callers for at most one lease. A dropped [`LockGuard`] is released in the
 //! background, which requires a running Tokio runtime, so call [`LockGuard::release`] before exit.
 //!
+//! # Several runtimes
+//!
+//! Tokio runtimes can share a client. Each has its own wait queues, but the connections run on the
+//! runtime that connected. If that one is blocked or shuts down, the others connect again after a
+//! request has timed out, so retry their calls. ZooKeeper does so only after a whole session timeout,
+//! and the locks of the old session are then lost. With a database, give each runtime its own pool and
+//! client, whose sessions need a lock timeout below 4 s.
+//!
 //! # Limits
 //!
 //! In the following cases, two clients can both believe that they hold a lock.
@@ -112,7 +120,9 @@
 //!
 //! Callers wait in a local FIFO queue, one per lock and Tokio runtime. Each queue is served by a
 //! *keeper*, a future that contacts the server for one caller at a time, renews the lease, and
-//! combines each release with the next acquisition. To support another server, implement
+//! combines each release with the next acquisition. On Redis, RedLock and databases, a process keeps a
+//! contended lock for a *turn* of 10 ms, or of up to 50 ms for the callers that were already waiting.
+//! On ZooKeeper and etcd, the processes alternate after each hold. To support another server, implement
 //! [`Backend`](backend::Backend). The library knows nothing of sales, and depends on no other part of
 //! flashlock.
 

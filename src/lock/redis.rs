@@ -26,6 +26,11 @@
 //! Renewals do not wait. A failover to a replica that was offline or has missed renewals can still give two
 //! clients the same lock, so writes must be conditional. Tokens keep increasing across restarts and failovers, provided that the
 //! servers' clocks are roughly synchronized.
+//!
+//! If an ACL denies `INFO`, there is neither a restart delay nor a wait for replicas.
+//!
+//! One sentinel's answer is enough to find the master, so a client that reaches only a partitioned sentinel
+//! can use the old master. A sentinel without credentials of its own receives those of the master.
 
 mod cluster;
 mod master;

@@ -1,6 +1,6 @@
 //! Imports a database in the schema of commit cc06ec7, and keeps its order ids valid.
 //!
-//! `docs/upgrading/cc06ec7.md` describes the conversion for operators.
+//! `docs/upgrading.md` describes the conversion for operators.
 
 mod convert;
 mod error;

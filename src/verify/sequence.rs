@@ -26,7 +26,7 @@ pub(crate) struct Step {
 }
 
 /// An operation that does not apply when its turn comes, such as a release after a refusal, is
-/// skipped. So any step can be removed from a sequence. `docs/verify.md` describes each.
+/// skipped. So any step can be removed from a sequence. `docs/tools/verify-reference.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "kebab-case")]
 pub(crate) enum Op {

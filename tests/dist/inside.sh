@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs as root in a minimal Debian system, with the output of `make dist` in /dist. Installs the package,
-# and runs the examples of the README as an ordinary user.
+# and runs the examples of the manual as an ordinary user.
 # shellcheck disable=SC2016 # The shell of the user expands the commands.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
@@ -54,7 +54,7 @@ expect 0 'No defect' 'flashlock verify --backend redis --only clock -- python3 e
 expect 2 'apt install python3-pip' "$audit"
 apt_install --no-install-recommends python3-pip
 expect 1 'Oversold: 2 sold from a stock of 1' "$audit"
-ci_job=$(sed -n 's/^ *- \(flashlock audit .*\)/\1/p' /usr/share/flashlock/docs/guides/audit-a-shop.md)
+ci_job=$(sed -n 's/^ *- \(flashlock audit .*\)/\1/p' /usr/share/flashlock/docs/tools/audit.md)
 expect 0 '<testsuite' "cd examples/shops/python && DESIGN=take-at-order ${ci_job/shop.toml/carts.toml} && cat audit/junit.xml"
 expect 0 'report.html' "$compare"
 expect 0 '' 'grep -q zookeeper comparison/report.csv && grep -q etcd comparison/report.csv'

@@ -596,13 +596,14 @@ async fn metrics_count_what_happened() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_sale_in_the_readme_runs() {
     let service = Service::start(WITH_TOKENS, &[]).await;
-    let readme =
-        include_str!("../../README.md").replace("127.0.0.1:8080", &service.address.to_string());
-    let calls = readme
-        .split("```sh\n")
-        .find(|block| block.starts_with("curl"))
-        .expect("calls of curl");
-    let calls = calls.split("```").next().expect("the end of a block");
+    let [english, chinese] = ["README.md", "README.zh.md"].map(crate::docs::read);
+    let calls = crate::docs::code_block_with(&english, "sh", "/payments");
+    assert_eq!(
+        calls,
+        crate::docs::code_block_with(&chinese, "sh", "/payments")
+    );
+
+    let calls = &calls.replace("127.0.0.1:8080", &service.address.to_string());
     for _ in 0..2 {
         let output = Command::new("bash")
             .args(["-c", calls])
@@ -624,13 +625,9 @@ async fn the_sale_in_the_readme_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_two_sales_in_the_readmes_print_their_results() {
-    let [english, chinese] = ["README.md", "README.zh.md"].map(crate::docs::read);
-    let calls = crate::docs::code_block_with(&english, "sh", "/results");
-    assert_eq!(
-        calls,
-        crate::docs::code_block_with(&chinese, "sh", "/results")
-    );
+async fn the_two_sales_in_the_manual_print_their_results() {
+    let page = crate::docs::read("docs/getting-started.md");
+    let calls = crate::docs::code_block_with(&page, "sh", "/results");
 
     let service = Service::start(WITH_TOKENS, &[]).await;
     let calls = calls.replace("127.0.0.1:8080", &service.address.to_string());

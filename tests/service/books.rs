@@ -241,9 +241,9 @@ async fn an_activity_is_settled_only_after_its_last_stock_check_has_succeeded() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_query_in_the_changelog_finds_only_the_sale_without_its_deduction() {
-    let changelog = crate::docs::read("CHANGELOG.md");
-    let (_, block) = changelog.split_once("```sql").unwrap();
+async fn the_query_in_the_manual_finds_only_the_sale_without_its_deduction() {
+    let page = crate::docs::read("docs/upgrading.md");
+    let block = crate::docs::code_block_with(&page, "sql", "AS books");
     let (query, _) = block.split_once(';').unwrap();
     let found = format!("SELECT COUNT(*) FROM ({query}) AS found");
 

@@ -110,10 +110,8 @@ async fn an_unreadable_order_is_reported_and_skipped() {
         );
 
         if database == "mariadb" {
-            let documented = include_str!("../../docs/upgrading/222d87d.md")
-                .split("```sql")
-                .nth(1)
-                .unwrap();
+            let page = crate::docs::read("docs/upgrading.md");
+            let documented = crate::docs::code_block_with(&page, "sql", "REPORTED_ID");
             shop.execute(
                 &documented
                     .split(';')

@@ -9,7 +9,7 @@ use super::{COLUMNS, print_headings, print_row, ratios};
 use crate::java_spike::DELAY_MS;
 use crate::{Outcome, Row};
 
-const PAGE: &str = "docs/guides/convert-a-shop.md";
+const PAGE: &str = "examples/guides/convert-a-shop.md";
 
 pub async fn cold_start(rounds: usize) -> Outcome<Vec<Row>> {
     let testbed = Testbed::start().await?;

@@ -12,7 +12,7 @@ pub const DIRECTORY: &str = "examples/shops/recipes";
 /// This is more than Tomcat's 200 threads. A buyer's time includes the wait for a connection.
 pub const CONNECTIONS_PER_PROCESS: usize = 256;
 const PROCESSES: usize = 2;
-/// The settings of `docs/guides/deduct-stock.md`.
+/// The settings of `examples/guides/deduct-stock.md`.
 const TIMEOUTS: &str =
     "sessionVariables=innodb_lock_wait_timeout=3,wait_timeout=12&socketTimeout=20000";
 

@@ -116,7 +116,7 @@ def on_newest_servers:
 
 "# Lock libraries under faults\n",
 "`make results-libraries` generates this page, [results.json](results.json) and [track-record.json](track-record.json) from the latest run of",
-"[`flashlock verify`](../../verify.md) per library.",
+"[`flashlock verify`](../../tools/verify-reference.md) per library.",
 ($all | map(.environment.machine | "\(.cores) cores (\(.cpu))") | unique
   | "The runs had \(join(" or ")). Both files record the load at the start of each run.\n"),
 
@@ -124,7 +124,7 @@ def on_newest_servers:
 track_record,
 
 "## Current releases\n",
-"Each row is one run, with the calls that its adapter makes. [The defects page](defects.md) explains these [defects](../../verify.md#defects-and-limits), and reproduces",
+"Each row is one run, with the calls that its adapter makes. [The defects page](defects.md) explains these [defects](../../tools/verify-reference.md#defects-and-limits), and reproduces",
 "each without flashlock. For [Redisson](defects.md#redisson), it also has a defect in another call of `RFencedLock`, and a race that a run can miss.",
 "Settings that are not listed have their defaults. Faults of servers and clocks use a lease of 6,000 ms.\n",
 table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease (ms)", "Renewal", "Tokens issued by", "Settings"];
@@ -146,7 +146,7 @@ table(["Library", "Version", "Result", "Limits", "Not tested", "Server", "Lease 
 
 "## Stalls and throughput\n",
 "Each rate is one second of acquisitions through the pipe, with two round trips each and little warm-up. The eight",
-"clients share one lock, and hold it for 1 to 2 ms. Use [the comparison of libraries](../../lock-libraries.md) to compare speed.\n",
+"clients share one lock, and hold it for 1 to 2 ms. Use [the comparison of libraries](../../comparison.md#lock-libraries) to compare speed.\n",
 table(["Library", "Stall after a crash (ms)", "After a lost reply (ms)", "1 client (/s)", "8 clients (/s)",
     "Longest wait (ms)", "Pipe round trip (µs)"];
   .[] | [name, (.stall_after_crash_ms, .stall_after_lost_reply_ms,

@@ -31,7 +31,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * The adapter's side of the protocol in docs/verify.md.
+ * The adapter's side of the protocol in docs/tools/verify-reference.md.
  *
  * <p>Each owner is a thread, so locks that belong to a thread need no special care. A cancellation
  * interrupts that thread.
@@ -256,7 +256,7 @@ public final class Kit {
 
     /** The value of {@code --backend}. */
     public final String backend;
-    /** The addresses of the servers, as docs/verify.md lists them. */
+    /** The addresses of the servers, as docs/tools/verify-reference.md lists them. */
     public final List<String> servers;
     /** The requested lease. See also {@link #chooseLease}. */
     public final Duration lease;

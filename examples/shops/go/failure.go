@@ -19,7 +19,7 @@ const (
 	unavailable
 )
 
-// classify implements the table of errors in docs/guides/deduct-stock.md.
+// classify implements the table of errors in examples/guides/deduct-stock.md.
 func classify(err error) failure {
 	// This comes first, because an unknown outcome wraps the driver's error.
 	if errors.Is(err, ErrOutcomeUnknown) {

@@ -1,4 +1,4 @@
-// Package shop sells one unit per user with the conditional update, as docs/guides/deduct-stock-in-go.md describes.
+// Package shop sells one unit per user with the conditional update, as examples/guides/deduct-stock-in-go.md describes.
 package shop
 
 import (

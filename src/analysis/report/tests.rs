@@ -233,7 +233,7 @@ fn a_run_without_a_map_concludes_from_its_rates_and_names_the_command_that_adds_
     for part in [
         "times the rate",
         "(batch) sold",
-        "docs/guides/choose-a-design.md",
+        "examples/guides/choose-a-design.md",
     ] {
         assert!(opening.contains(part), "{part}: {opening}");
     }

@@ -1,4 +1,4 @@
-//! The messages of the adapter protocol, which `docs/verify.md` specifies.
+//! The messages of the adapter protocol, which `docs/tools/verify-reference.md` specifies.
 
 use serde::{Deserialize, Deserializer, Serialize};
 

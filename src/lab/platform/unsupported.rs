@@ -9,7 +9,7 @@ pub(crate) fn ensure_supported() -> io::Result<()> {
     Err(io::Error::new(
         io::ErrorKind::Unsupported,
         "`flashlock lab`, `compare` and `faults` require Linux, because they use /proc and all of \
-         127.0.0.0/8; docs/install.md shows how to run them in a container",
+         127.0.0.0/8; docs/getting-started.md shows how to run them in a container",
     ))
 }
 

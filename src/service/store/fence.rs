@@ -1,4 +1,7 @@
 //! Stores the fencing tokens of lock holders in the stock rows.
+//!
+//! On PostgreSQL, a claim does not wait for an fsync. A crash can lose it, and only its nonce then
+//! distinguishes two holders with the same token. Other databases commit the claim durably.
 
 use std::time::Instant;
 

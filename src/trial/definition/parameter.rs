@@ -55,7 +55,7 @@ impl Parameter {
         let mut message = format!("{self} must be {kind}from {min} to {max}");
         if self == Self::Skus && value > max {
             message += ". Size a larger sale by its hottest product: leave out skus, and give that \
-                product's stock, buyers and rate. See docs/sizing.md#many-products";
+                product's stock, buyers and rate. See docs/comparison.md#your-own-sale";
         }
         Err(message)
     }

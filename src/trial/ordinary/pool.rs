@@ -38,7 +38,7 @@ pub(super) struct Boundaries {
 /// PostgreSQL cannot turn autocommit off, and its JDBC driver sends `BEGIN` with the first statement.
 /// Chaining each transaction to the previous one takes the same round trips.
 ///
-/// The settings are those of `docs/timeouts.md`, which explains them.
+/// The settings are those of `examples/guides/timeouts.md`, which explains them.
 const POSTGRES: Boundaries = Boundaries {
     start: "BEGIN; SET lock_timeout = '3s'; SET idle_in_transaction_session_timeout = '12s'; \
         SET enable_seqscan = off; SET enable_incremental_sort = off; SET jit = off; COMMIT AND CHAIN",
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn the_manual_prints_every_setting_of_a_postgres_session() {
-        let page = include_str!("../../../docs/timeouts.md");
+        let page = include_str!("../../../examples/guides/timeouts.md");
         let printed = page
             .lines()
             .filter_map(|line| line.strip_prefix("ALTER ROLE sale "));

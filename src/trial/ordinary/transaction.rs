@@ -19,7 +19,7 @@ const ORDER_COLUMNS: &str =
     "(id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)";
 const EVENT_COLUMNS: &str = "(id, order_id, payload, next_at)";
 /// Joins the live order of `buyer` in the activity of `p` on PostgreSQL, in the form that
-/// `docs/guides/deduct-stock.md` prints. With an equality, outdated statistics could make it read the whole sale.
+/// `examples/guides/deduct-stock.md` prints. With an equality, outdated statistics could make it read the whole sale.
 const JOIN_LIVE_ORDER: &str = "JOIN LATERAL (SELECT id, activity_id, live_key FROM orders \
     WHERE (activity_id, live_key) >= (p.activity_id, buyer) ORDER BY activity_id, live_key LIMIT 1) o \
     ON (o.activity_id, o.live_key) = (p.activity_id, buyer)";

@@ -38,7 +38,7 @@ pub enum Group {
     Search,
 }
 
-/// One experiment on one lock. `docs/verify.md` describes each.
+/// One experiment on one lock. `docs/tools/verify-reference.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "check", rename_all = "kebab-case")]
 pub enum Check {

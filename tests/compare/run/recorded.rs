@@ -490,7 +490,7 @@ fn the_advice_says_that_its_times_assume_a_warm_process() {
             ("--json", "assume a warm process"),
         ] {
             let output = flashlock(&["advise", "--requirements", path, option]).output;
-            for part in [assumption, "docs/guides/convert-a-shop.md"] {
+            for part in [assumption, "examples/guides/convert-a-shop.md"] {
                 assert!(output.contains(part), "{part}: {output}");
             }
         }

@@ -13,7 +13,7 @@ use crate::service::java_shop::Database;
 use crate::service::shop::eventually;
 use crate::service::topology::postgres::start_pooler;
 
-const GO_PAGE: &str = "docs/guides/deduct-stock-in-go.md";
+const GO_PAGE: &str = "examples/guides/deduct-stock-in-go.md";
 const GO_MODULE: &str = "examples/shops/go";
 const POOLER_CONNECTIONS: usize = 3;
 

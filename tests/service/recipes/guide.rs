@@ -10,7 +10,7 @@ use super::script::{Script, error_code, scripts};
 use crate::docs::{GUIDE, read, url_parameters};
 use crate::service::java_shop::Database;
 
-pub const TIMEOUTS_PAGE: &str = "docs/timeouts.md";
+pub const TIMEOUTS_PAGE: &str = "examples/guides/timeouts.md";
 
 const ATTEMPTS_MAX: usize = 5;
 

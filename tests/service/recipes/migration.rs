@@ -14,7 +14,7 @@ use crate::docs::read;
 use crate::service::java_shop::Database;
 use crate::service::shop::eventually;
 
-const PAGE: &str = "docs/guides/add-the-unique-key.md";
+const PAGE: &str = "examples/guides/add-the-unique-key.md";
 const PRODUCT: i64 = 1;
 /// The users below this number have one order each, whose id is the user's.
 const ORDERS: i64 = 100_000;

@@ -75,7 +75,7 @@ async fn only_connections_to_zookeeper_lack_tcp_nodelay() {
     };
     assert!(
         connections(&shop.services[0]).iter().any(has_nagle),
-        "ZooKeeper's client sets the option now; remove its exemption here and in docs/locks.md"
+        "ZooKeeper's client sets the option now; remove its exemption here and in src/lock/zookeeper.rs"
     );
 }
 

@@ -1,4 +1,4 @@
-// Package kit is the adapter's side of the protocol in docs/verify.md.
+// Package kit is the adapter's side of the protocol in docs/tools/verify-reference.md.
 package kit
 
 import (

@@ -8,8 +8,8 @@ use crate::by_id;
 use crate::run::Row;
 
 pub(super) const JAVA_DIRECTORY: &str = "examples/shops/java/src";
-pub(super) const GUIDE: &str = "docs/guides/deduct-stock.md";
-pub(super) const CHOICE_GUIDE: &str = "docs/guides/choose-a-design.md";
+pub(super) const GUIDE: &str = "examples/guides/deduct-stock.md";
+pub(super) const CHOICE_GUIDE: &str = "examples/guides/choose-a-design.md";
 
 /// Says what the design of `row` does, for a reader who does not know its name.
 pub(in crate::report) fn description(row: &Row) -> Text {

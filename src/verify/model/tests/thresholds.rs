@@ -1,4 +1,4 @@
-//! Each threshold of `docs/verify.md` is tested just before and just after its edge.
+//! Each threshold of the model is tested just before and just after its edge.
 
 use super::*;
 

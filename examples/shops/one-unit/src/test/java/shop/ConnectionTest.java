@@ -65,7 +65,7 @@ class ConnectionTest {
     @Test
     void druidSellsAfterTheIdleTimeoutOnlyWithThePrintedSettings() throws IOException {
         assumeTrue(IS_MYSQL, "PostgreSQL's timeout does not close idle connections");
-        String page = new String(Files.readAllBytes(Paths.get("../../../docs/timeouts.md")), UTF_8);
+        String page = new String(Files.readAllBytes(Paths.get("../../../examples/guides/timeouts.md")), UTF_8);
         String[] settings = page.split("```properties\n")[1].split("```")[0].split("\n");
         String[] arguments = Stream.concat(Stream.of(WITH_DRUID), Stream.of(settings).map(line -> "--" + line))
                 .toArray(String[]::new);
