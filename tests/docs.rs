@@ -434,9 +434,9 @@ fn the_results_have_the_figures_and_the_chart_of_the_published_libraries() {
     }
 }
 
-/// Asserts that each numbered cell of `row` has the figure of that column in the replicated run.
-fn assert_published(name: &str, row: &[&str], columns: &[(usize, &str)]) {
-    let report = read(STRATEGIES_REPORT);
+/// Asserts that each numbered cell of `row` has the figure of that column in the report at `path`.
+fn assert_published(path: &str, name: &str, row: &[&str], columns: &[(usize, &str)]) {
+    let report = read(path);
     for (index, column) in columns {
         assert_eq!(
             number(row[*index]),
@@ -457,12 +457,25 @@ fn the_results_have_the_figures_of_the_published_strategies() {
     );
     for (name, row) in strategies {
         assert_published(
+            STRATEGIES_REPORT,
             name,
             &row,
             &[(1, "Batched, Orders/s"), (2, "Unbatched, Orders/s")],
         );
+        let on_mysql = [(5, "Batched, Orders/s"), (6, "Unbatched, Orders/s")];
+        assert_published(
+            "docs/results/replicated-mysql/report.md",
+            name,
+            &row,
+            &on_mysql,
+        );
         if !row[3..5].concat().is_empty() {
-            assert_published(name, &row, &[(3, "p50 (ms)"), (4, "p99 (ms)")]);
+            assert_published(
+                STRATEGIES_REPORT,
+                name,
+                &row,
+                &[(3, "p50 (ms)"), (4, "p99 (ms)")],
+            );
         }
     }
 
@@ -475,7 +488,7 @@ fn the_results_have_the_figures_of_the_published_strategies() {
             (4, "Outage, node killed"),
             (5, "Outage, node frozen"),
         ];
-        assert_published(name, &row, &columns);
+        assert_published(STRATEGIES_REPORT, name, &row, &columns);
     }
 }
 
@@ -493,10 +506,10 @@ fn the_readmes_have_the_figures_of_the_published_strategies() {
                 (4, "p99 (ms)"),
                 (6, "Outage, holder killed"),
             ];
-            assert_published(name, &row, &columns);
+            assert_published(STRATEGIES_REPORT, name, &row, &columns);
 
             // The run freezes a lock's holder before its write, and the others before their COMMIT.
-            let measured = number(row[7]).unwrap_or(row[8]);
+            let measured = if row[7] == "0" { row[8] } else { row[7] };
             let frozen = published_cell(&report, name, "Outage, holder frozen");
             assert_eq!(outcome(measured), outcome(frozen), "{path}: {name}");
         }

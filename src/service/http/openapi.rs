@@ -196,7 +196,7 @@ fn add_webhook(document: &mut Value) {
         "requestBody": {"required": true, "content": {JSON: {"schema": reference("OrderEvent")}}},
         "responses": {
             "200": {"description": "Any 2xx status acknowledges the event."},
-            "429": {"description": "The event is sent again later, as after any other status."},
+            "429": {"description": "The event is sent again later, without limit. Most other statuses count towards its ten attempts."},
         },
     });
 }
