@@ -33,11 +33,8 @@ pub(super) fn oversold(history: &History) -> Result<Violations, Verdict> {
 
     // An order certainly holds its unit from its confirmation until it expires or its cancellation
     // is sent. That gives a lower bound on the units sold at each moment.
-    // A purchase whose order was lost and booked again still has only one unit.
-    let mut orders = HashSet::new();
     let mut movements: Vec<_> = history
         .deductions()
-        .filter(|deduction| deduction.order.is_none_or(|order| orders.insert(order)))
         .map(|Deduction { event, at, .. }| Movement {
             at,
             units: 1,

@@ -44,6 +44,11 @@ pub(super) async fn run(
 
     let mut has_missed_the_loss = false;
     if injection == Injection::Enabled && !testbed.all.topology.accepts_data_loss {
+        // The recovery has a journal of its own. The trial's checks then find each confirmed order once.
+        let sale = Sale {
+            activity: sale.activity,
+            journal: &Journal::default(),
+        };
         has_missed_the_loss = !is_paused_for_a_late_buyer(services, &sale).await;
         // The backend has the lost purchases, and sends them again before it lets other buyers in.
         services
@@ -69,11 +74,6 @@ pub(super) async fn run(
 
 /// Lets a buyer try until the sale is paused, or has sold a unit. The scenario's timeout bounds this.
 async fn is_paused_for_a_late_buyer(services: &Services, sale: &Sale<'_>) -> bool {
-    // The checks of the trial's own journal expect a sale that is never paused.
-    let sale = &Sale {
-        activity: sale.activity,
-        journal: &Journal::default(),
-    };
     loop {
         let purchase = Purchase {
             user: "late",
