@@ -21,6 +21,8 @@ EXTENDED=(
 
 tier=${1-}
 [[ $tier = core || $tier = extended ]] || { echo "usage: $0 core|extended" >&2 && exit 2; }
+# Cargo would set this, and the shop files of the tests use it.
+export CARGO_MANIFEST_DIR=$PWD
 export TEST_TIMES=$PWD/target/test-times-$tier.txt
 
 # Usage: make_each TARGET...
