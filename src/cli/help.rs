@@ -45,7 +45,7 @@ Examples:
 pub(super) fn group_compare_option(option: Arg) -> Arg {
     let heading = match option.get_long().unwrap_or_default() {
         "profile" | "requirements" | "strategies" | "ordinary" | "guards" | "booking"
-        | "batch-max" | "lock" | "reply-timeout-s" => "What to compare",
+        | "batch-max" | "lock" | "lease-ms" | "reply-timeout-s" => "What to compare",
         "database" | "rtt-ms" | "hold-ms" | "processes" | "skus" | "extra-statements" | "vary"
         | "replicated" => "Conditions",
         "servers" | "server" | "database-durability" | "lock-durability" => "Servers",
