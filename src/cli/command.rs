@@ -157,10 +157,17 @@ enum Command {
         /// The directory of the run
         dir: PathBuf,
         /// A baseline run to test for significant improvements and regressions
+        ///
+        /// Both runs need the same database, processor, cores and durability. A metric that a row has lost
+        /// counts as worse. Latencies are compared only at the same --latency-rate, and drift is allowed
+        /// for only if the runs share three strategies.
         #[arg(long, value_name = "DIR")]
         against: Option<PathBuf>,
-        /// Exit with status 4 if this condition holds, such as 'redis-lua.selling_rate_per_s < 0.9
-        /// * baseline'
+        /// Exit with status 4 if this condition holds, such as
+        /// 'redis-lua.selling_rate_per_s < 0.9 * baseline'
+        ///
+        /// It compares point estimates, and needs --against only for `baseline`. The status is 2 if no row
+        /// has the metric, and 3 if the run is partial or a row could not be measured.
         #[arg(long, value_name = "LIMIT")]
         fail_if: Vec<Limit>,
         #[command(flatten)]
@@ -169,6 +176,10 @@ enum Command {
     /// Recommend a strategy for your requirements, from a stored run or the published rates
     Advise {
         /// The directory of the run, or its report.json (default: the published rates, which are built in)
+        ///
+        /// The run must have a map, as with --profile standard or --replicated, or be a run of your own
+        /// sale. Of the published runs, the requirements choose one by `database`, `replicated` and
+        /// `failover`.
         #[arg(long, value_name = "PATH")]
         run: Option<PathBuf>,
         /// Also count the scenarios of this run of `flashlock faults`, for `failover = true`

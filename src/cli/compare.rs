@@ -22,6 +22,11 @@ pub(super) struct Compare {
     #[command(flatten)]
     arguments: Arguments,
     /// Run your own sale, described in this TOML file, with the plausible strategies
+    ///
+    /// Unless --strategies names others, those are db-conditional-update, db-buckets (db-for-update for
+    /// fairness), redis-lua, and a lock on a server that you operate or else on Redis. With ordinary
+    /// transactions, they are the designs that could win, unless --ordinary names others. An option that
+    /// contradicts the file is an error.
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = [
         "profile", "stock", "rate", "arrivals", "vary", "blocks", "capacity_blocks", "batch_max", "guards", "time_max_s", "booking", "crowd",

@@ -18,7 +18,7 @@ Examples:
   flashlock compare --requirements sale.toml      # your own sale
   flashlock compare --lock my redis ./adapter     # your lock library
 
-`flashlock help compare` also explains each possible value.";
+`flashlock help compare` also explains each possible value, and how the options interact.";
 
 pub(super) const SERVE: &str = "\
 Examples:

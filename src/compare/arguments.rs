@@ -36,6 +36,9 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',')]
     strategies: Vec<StrategyKind>,
     /// Protections against a holder that writes after its lease has expired (lock strategies only)
+    ///
+    /// Without this option, the quick profile measures the speed of an unguarded lock only at the smallest
+    /// batch size, and with --replicated not at all. The pause scenarios still test it.
     #[arg(long, value_delimiter = ',', default_value = "none,fence")]
     #[arg(value_parser = sourced(guard_parser()))]
     guards: Vec<Sourced<Guard>>,
@@ -45,28 +48,44 @@ pub struct Arguments {
     #[arg(default_value = "sync,async", hide_default_value = true)]
     booking: Vec<Sourced<Booking>>,
     /// Maximum number of purchases per critical section; 1 disables batching
+    ///
+    /// Async booking ignores it, so the quick profile runs that only with the largest size.
     #[arg(long, value_delimiter = ',', value_parser = value_parser!(u16).range(1..=256))]
     #[arg(value_name = "N", default_value = "1,64")]
     batch_max: Vec<u16>,
     /// Servers to run on: temporary ones (lab), or those in FLASHLOCK_DATABASE_URL and related variables
     /// (config), where the data of earlier comparisons is deleted
+    ///
+    /// With config, the run adds no delay, kills no process and pauses no lock's holder, so it recommends
+    /// no lock. Its services run with --accept-data-loss.
     #[arg(long, value_enum, default_value_t)]
     servers: Servers,
     /// Durability of acknowledged database writes, if the server can configure it
+    ///
+    /// With memory or second, the services run with --accept-data-loss. The report shows the settings that
+    /// the server reports.
     #[arg(long, value_name = "CLASS", value_parser = ["memory", "second", "fsync"])]
     database_durability: Option<String>,
     /// Durability of acknowledged lock server writes, if the server can configure it
     #[arg(long, value_name = "CLASS", value_parser = ["memory", "second", "fsync"])]
     lock_durability: Option<String>,
     /// Database that stores the orders
+    ///
+    /// On SQLite, the run has no ordinary transactions, kills no process and pauses no lock's holder.
     #[arg(long, default_value = "postgres", value_parser = sourced(DatabaseKind::parser(|_| true)))]
     database: Sourced<DatabaseKind>,
     /// Run every strategy at each value of one parameter: rtt_ms, hold_ms, crowd, stock, skus or
     /// processes
+    ///
+    /// The summary is about the largest value. A sweep has no latency at a shared rate and no real sales,
+    /// and does not repeat the faults at each value. The parameter cannot also be fixed.
     #[arg(long, value_name = "NAME=VALUE,…")]
     vary: Option<Vary>,
     /// Number of repetitions. Each block measures every configuration in a new random order. Without
     /// this option, the quick profile measures five, and ten of the fast configurations
+    ///
+    /// Fewer than five show no significant difference, and leave out the saturation and the real sales.
+    /// With --lock, they also shorten the warm-up to a second, and fewer than three mean fewer failovers.
     #[arg(long, value_name = "N", value_parser = sourced(value_parser!(u16).range(1..=1000)))]
     #[arg(default_value = "25", hide_default_value = true)]
     #[arg(default_value_if("profile", "standard", "75"))]
@@ -80,6 +99,8 @@ pub struct Arguments {
     capacity_blocks: u16,
     /// Time budget in seconds. Blocks that would exceed it are skipped, but the first always runs,
     /// or the first five if this option is not given
+    ///
+    /// It does not cover the startup, the trials of --lock, the faults or the expiry of orders.
     #[arg(long, value_name = "SECONDS", value_parser = sourced(RangedU64ValueParser::<u64>::new()))]
     #[arg(default_value = "240")]
     #[arg(default_value_if("profile", "standard", "720"))]
@@ -92,9 +113,15 @@ pub struct Arguments {
     #[arg(default_value_if("profile", "thorough", "500"))]
     stock: u32,
     /// Number of concurrent clients in the closed-loop workload
+    ///
+    /// To fill its batches, a batched row gets twice this number for each process, except with --vary crowd
+    /// or --target. A low limit of open files lowers both numbers.
     #[arg(long, default_value_t = 64, value_parser = value_parser!(u16).range(1..=10_000))]
     crowd: u16,
     /// Use an open-loop workload with this many buyers per second
+    ///
+    /// The run then measures no throughput. Slow arrivals seldom race, so the control keeps a closed loop
+    /// of --crowd clients, and at least 16.
     #[arg(long, value_parser = parse_rate)]
     rate: Option<f64>,
     /// Arrival process of the open-loop workload
@@ -112,15 +139,23 @@ pub struct Arguments {
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = design_names())]
     ordinary: Vec<String>,
     /// Number of statements that an ordinary transaction runs in addition for each order, just before its inserts
+    ///
+    /// They run while the stock is locked, except in batch and in the designs that update last.
     #[arg(long, value_name = "N", default_value_t = 0)]
     #[arg(value_parser = value_parser!(u8).range(..=i64::from(EXTRA_STATEMENTS_MAX)))]
     extra_statements: u8,
     /// Measure a lock library through its adapter: a label for its row, a backend as for `verify`,
     /// and the adapter's command as one argument. May be repeated. Unless other options say so, the
     /// run then has no strategies, the designs update-last and batch, and --rtt-ms 1
+    ///
+    /// It needs two or more processes, and a database server that the run starts. It excludes --rate,
+    /// --vary and --requirements. With --replicated, the backend redis becomes redis-sentinel.
     #[arg(long, num_args = 3, value_names = ["LABEL", "BACKEND", "COMMAND"])]
     lock: Vec<String>,
     /// The lease of every lock of --lock (default: each library's own)
+    ///
+    /// ZooKeeper and etcd limit or round it, and the report has the lease in effect. The run cannot also
+    /// have a lock in --strategies or --ordinary.
     #[arg(long, value_name = "MS", requires = "lock")]
     #[arg(value_parser = value_parser!(u64).range(1000..=120_000))]
     lease_ms: Option<u64>,
@@ -130,6 +165,10 @@ pub struct Arguments {
     reply_timeout_s: u64,
     /// Buyers per second at which each row's latency is measured over up to 1,000 orders, or 0 to skip
     /// that (default: 60, or 25 with --lock, and less if a row is too slow)
+    ///
+    /// There is no such latency with --vary, --rate or --requirements. Unless this option or --lock is
+    /// given, there is also none with --hold-ms, --target, fewer than five --blocks, or a --time-max-s of
+    /// which it would take over half.
     #[arg(long, value_name = "N", value_parser = parse_latency_rate)]
     latency_rate: Option<f64>,
     #[command(flatten)]

@@ -67,6 +67,8 @@ pub struct Config {
     pub monitoring_token: Option<String>,
     /// If no token is set, treat every client as the operator. Requires a loopback address. Never
     /// use it behind a proxy.
+    ///
+    /// It excludes --host, and has no effect if the operator's, caller's or payment token is set.
     #[arg(long, env = "FLASHLOCK_WITHOUT_TOKENS")]
     pub without_tokens: bool,
     /// The format of the log on stderr.
@@ -94,8 +96,8 @@ pub struct Config {
     )]
     #[arg(value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..))]
     pub database_connections_max: u32,
-    /// Redis for redis-set-nx, redis-lua, redis-watch and the event stream. Give one URL, one or
-    /// more nodes of a Redis Cluster, or redis-sentinel://HOST,HOST,HOST#MASTER.
+    /// Redis for redis-set-nx, redis-lua, redis-watch, gates, shared rate limits and the event stream.
+    /// Give one URL, one or more nodes of a Redis Cluster, or redis-sentinel://HOST,HOST,HOST#MASTER.
     #[arg(
         help_heading = "Servers",
         long,
@@ -104,7 +106,7 @@ pub struct Config {
     )]
     #[arg(value_name = "URL", value_delimiter = ',')]
     pub redis_url: Vec<String>,
-    /// Three or more independent Redis servers, for redlock and rslock.
+    /// An odd number of independent Redis servers, at least three, for redlock and rslock.
     #[arg(
         help_heading = "Servers",
         long,
@@ -131,6 +133,9 @@ pub struct Config {
     #[arg(value_delimiter = ',', hide_env_values = true)]
     pub etcd_urls: Vec<String>,
     /// The URL to which order events are posted.
+    ///
+    /// It needs --webhook-secret. Events go to one receiver, so it excludes --event-stream, --amqp-url and
+    /// --kafka-brokers.
     #[arg(
         help_heading = "Events",
         long,
@@ -170,6 +175,8 @@ pub struct Config {
     #[arg(help_heading = "Operation", long, env = "FLASHLOCK_ALLOW_CONTROL")]
     pub allow_control: bool,
     /// Append every lock event to this file, for checking mutual exclusion.
+    ///
+    /// The strategy rslock reports no grants and no releases.
     #[arg(
         help_heading = "Operation",
         long,

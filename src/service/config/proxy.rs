@@ -19,6 +19,9 @@ const OWN_SEGMENTS: [&str; 7] = [
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct ProxyOptions {
     /// How long an idle connection stays open. It should exceed the proxy's own idle timeout.
+    ///
+    /// The service closes idle connections sooner if it runs short of them. A new connection must send its
+    /// first request within 10 s.
     #[arg(
         help_heading = "Behind a proxy",
         long,
@@ -28,6 +31,9 @@ pub(crate) struct ProxyOptions {
     #[arg(default_value_t = DEFAULT_KEEP_ALIVE_S, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub keep_alive_s: u64,
     /// How long to keep serving after SIGTERM, while /readyz returns 503.
+    ///
+    /// Each response then closes its connection, so that pooled clients move to another process. Allow this
+    /// time and another 20 s before you kill the process. Ctrl-C or a second signal skips the delay.
     #[arg(
         help_heading = "Behind a proxy",
         long,
@@ -37,6 +43,9 @@ pub(crate) struct ProxyOptions {
     #[arg(default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=3600))]
     pub shutdown_delay_s: u64,
     /// The prefix under which clients reach the service, such as /sale. The proxy may strip it.
+    ///
+    /// Location headers, the OpenAPI document and the console then use the prefix. The service accepts
+    /// every path with and without it.
     #[arg(help_heading = "Behind a proxy", long, env = "FLASHLOCK_BASE_PATH", value_name = "PATH", value_parser = BasePath::parse)]
     pub base_path: Option<BasePath>,
 }

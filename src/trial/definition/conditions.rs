@@ -18,6 +18,10 @@ pub struct RunConditions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rtt_ms: Option<f64>,
     /// Milliseconds of extra work for each order while its stock is locked, also within a batch
+    ///
+    /// A trigger sleeps for that time, so it needs a database server that the run starts. A batched row
+    /// gets only as many clients as have 2 s of this work together. The run has no saturation and no real
+    /// sales.
     #[arg(long, value_name = "MS", value_parser = |text: &str| Parameter::HoldMs.parse(text))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_ms: Option<f64>,
@@ -31,6 +35,10 @@ pub struct RunConditions {
     pub skus: Option<u16>,
     /// Run the servers as they are deployed, with a synchronous standby, Sentinel and clusters of
     /// three, and measure the outages when a process or a node fails. Implies --rtt-ms 1 by default
+    ///
+    /// It excludes SQLite, --servers config, --target, and --database-durability second on PostgreSQL.
+    /// Without --lock, even the quick profile then measures the refusals and has a map, although no real
+    /// sale checks it.
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replicated: bool,
