@@ -103,7 +103,8 @@ impl Scenario {
                 return Ok(ending);
             }
             if !matches!(ending, Ending::Failed(_)) {
-                // This name sorts before that of the last attempt.
+                // Its violations count even without a confirmed fault. This name sorts before that of the
+                // last attempt.
                 record.write(&self.file.with_extension(format!("attempt-{number}.jsonl")))?;
             }
             number += 1;
