@@ -3,6 +3,7 @@
 
 use axum::Router;
 use axum::routing::post;
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use serde_json::{Value, json};
 
@@ -15,7 +16,7 @@ pub async fn serve() -> Outcome<()> {
         Serve(flashlock_service::config::Config),
     }
     let Command::Serve(config) = flashlock_service::config::parse();
-    let refusal = async |_body: axum::body::Bytes| Refusal::BUSY;
+    let refusal = async |_body: axum::body::Bytes| Refusal::from(BusyCause::QueueFull);
     let role = flashlock_service::serve::Role::Api(Router::new().route("/no-op", post(refusal)));
     let instruments = config.instruments()?;
     flashlock_service::serve::run(config, role, instruments).await

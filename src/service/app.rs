@@ -15,6 +15,7 @@ mod payments;
 mod purchase;
 mod reads;
 mod reconcile;
+mod refusal;
 mod reserve;
 mod restock;
 mod results;
@@ -28,15 +29,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use tokio_util::task::TaskTracker;
-use uuid::Uuid;
-
-use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
-use crate::domain::error::Refusal;
-use crate::domain::order::{Order, OrderId, OrderState};
-use crate::gate;
-use crate::store::{Payment, PaymentOutcome, Store};
-use crate::strategy::{Servers, check_control};
 pub(crate) use deduct::booking::Outcome;
 pub(crate) use jobs::start_jobs;
 pub(crate) use reads::ActivitySnapshot;
@@ -46,7 +38,16 @@ pub(crate) use reconcile::oversell::Oversold;
 pub(crate) use restock::change::ChangeRequest;
 pub(crate) use results::report::Performance;
 use sale::OpenSale;
+use tokio_util::task::TaskTracker;
+use uuid::Uuid;
 pub(crate) use waiting::options::QueueOptions;
+
+use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
+use crate::domain::error::Refusal;
+use crate::domain::order::{Order, OrderId, OrderState};
+use crate::gate;
+use crate::store::{Payment, PaymentOutcome, Store};
+use crate::strategy::{Servers, check_control};
 
 /// The service is not ready when the database has not responded for this long.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -239,12 +240,10 @@ impl App {
             && let Ok(sale) = self.sale(id.activity).await
             && let Some(deductions) = &sale.deductions
         {
-            return self
-                .payments
-                .pay_and_deduct(deductions, order, payment)
-                .await;
+            let paid = self.payments.pay_and_deduct(deductions, order, payment);
+            return Ok(paid.await?);
         }
-        self.payments.pay(id, payment).await
+        Ok(self.payments.pay(id, payment).await?)
     }
 
     /// Returns whether the database has responded recently.

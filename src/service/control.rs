@@ -15,14 +15,15 @@ use uuid::Uuid;
 pub use self::redis_counter::stock_key;
 use self::redis_counter::{Counter, Decrement};
 use crate::domain::activity::Activity;
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder};
+use crate::domain::order::{Change, NewOrder, Order};
 use crate::gate::{Admission, Admit, Gate};
 use crate::store::Store;
 use crate::strategy::db_conditional_update::ConditionalUpdate;
 use crate::strategy::db_for_update::ForUpdate;
 use crate::strategy::redis_lua::Lua;
-use crate::strategy::{Applied, Flaw, Servers, Strategy, Substitute};
+use crate::strategy::{Flaw, Servers, Strategy, Substitute};
 
 impl Flaw {
     /// Returns the handler of purchases that has this flaw, or `None` for a bug in locking.
@@ -54,22 +55,23 @@ impl Substitute for Handler {
         servers: &Servers,
         activity: &Activity,
         order: &Arc<NewOrder>,
-    ) -> Applied {
+    ) -> Result<Option<Order>, Refusal> {
         let change = Change::Book(from_ref(order));
-        match *self {
+        let mut booked = match *self {
             Self::Counter(decrement) => {
                 let redis = servers.redis(activity.strategy)?;
-                Counter { redis, decrement }
+                return Counter { redis, decrement }
                     .book(store, activity, order)
-                    .await
+                    .await;
             }
-            Self::ForUpdate => ForUpdate.apply(store, activity, &change).await,
-            Self::OneVersionCheck => version_retry::book(store, activity, &change).await,
+            Self::ForUpdate => ForUpdate.apply(store, activity, &change).await?,
+            Self::OneVersionCheck => version_retry::book(store, activity, &change).await?,
             Self::LeakingGate => {
                 reserve_under_new_id(servers, activity, order).await?;
-                ConditionalUpdate.apply(store, activity, &change).await
+                ConditionalUpdate.apply(store, activity, &change).await?
             }
-        }
+        };
+        Ok(booked.pop().flatten())
     }
 }
 
@@ -87,6 +89,6 @@ async fn reserve_under_new_id(
     );
     match Lua.admit(&gate, &[Arc::new(reservation)]).await?.as_deref() {
         Some([Admission::Admitted]) => Ok(()),
-        _ => Err(Refusal::BUSY),
+        _ => Err(BusyCause::GateFull.into()),
     }
 }

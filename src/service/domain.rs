@@ -1,7 +1,7 @@
 //! The rules of a sale, without I/O.
 
 pub mod activity;
-pub(crate) mod busy;
+pub mod busy;
 pub mod error;
 mod id;
 pub mod order;

@@ -18,6 +18,7 @@
 //! | `NOSCRIPT` | Redis has restarted or failed over. It is reconciled, and the call is repeated |
 
 mod connection;
+mod error;
 pub(crate) mod field;
 mod patience;
 mod queue;
@@ -30,22 +31,21 @@ use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
-use redis::{Cmd, FromRedisValue, RedisError, RedisResult, Script};
-use uuid::Uuid;
-
-use crate::domain::activity::{Sku, UserId};
-use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, Order, OrderId};
-use crate::store::READER_VERSION;
 pub use connection::{Redis, Server};
+pub use error::GateError;
 pub(crate) use patience::with_patience;
 pub(crate) use queue::{Delivery, Queue, Totals};
 #[cfg(test)]
 pub(crate) use reconcile::Reading;
 pub(crate) use reconcile::{Reconciled, reconcile_one, reconcile_shard};
+use redis::{Cmd, FromRedisValue, RedisError, RedisResult, Script};
 pub(crate) use replicas::{REPLICATION_WAIT_MS, ReplicaSet, ReplicaSets, Replicas, replicas_key};
-pub(crate) use snapshot::time_ms;
-pub(crate) use snapshot::{Hold, Snapshot};
+pub(crate) use snapshot::{Hold, Snapshot, time_ms};
+use uuid::Uuid;
+
+use crate::domain::activity::{Sku, UserId};
+use crate::domain::order::{NewOrder, Order, OrderId};
+use crate::store::{READER_VERSION, StoreError};
 
 /// An older reservation is abandoned: its process has died, or never received the reply from Redis.
 const ORPHAN_AGE_MS: i64 = 3000;
@@ -148,11 +148,11 @@ impl Gate {
     }
 
     /// Returns the counts and the reservations. Of a queue, it lists the oldest `HOLDS_MAX`.
-    pub async fn snapshot(&self) -> Result<Snapshot, Refusal> {
+    pub async fn snapshot(&self) -> Result<Snapshot, GateError> {
         let mut contents = snapshot::read_all(std::slice::from_ref(self))
             .await?
             .pop()
-            .ok_or(Refusal::Internal)??;
+            .ok_or(StoreError::Internal)??;
         if contents.has_queue {
             let queued = Queue::of(self).oldest(HOLDS_MAX).await?;
             contents.snapshot.holds.extend(queued);
@@ -161,7 +161,7 @@ impl Gate {
     }
 
     /// Returns the unreserved units of a SKU, or 0 if it has no count.
-    pub async fn count(&self, sku: &Sku) -> Result<i64, Refusal> {
+    pub async fn count(&self, sku: &Sku) -> Result<i64, GateError> {
         let count: Option<i64> = self
             .query(&Cmd::hget(&self.left, &*field::count(sku)))
             .await?;
@@ -186,12 +186,12 @@ impl Gate {
     }
 
     /// Deletes the counts, so that nothing is admitted until they are reconciled.
-    pub(crate) async fn shut(&self) -> Result<(), Refusal> {
+    pub(crate) async fn shut(&self) -> Result<(), GateError> {
         Ok(self.query(&Cmd::unlink(&self.left)).await?)
     }
 
     /// Deletes the three hashes.
-    pub async fn remove(&self) -> Result<(), Refusal> {
+    pub async fn remove(&self) -> Result<(), GateError> {
         Ok(self
             .query(&Cmd::unlink(&[&self.left, &self.holds, &self.buyers]))
             .await?)
@@ -226,14 +226,6 @@ pub fn record(order: &NewOrder) -> String {
 /// reconciled together.
 pub fn shard(activity: Uuid) -> u8 {
     activity.as_bytes()[15] % SHARDS
-}
-
-/// Returns whether Redis refused a command, script or transaction because of `maxmemory`.
-pub(crate) fn is_out_of_memory(error: &RedisError) -> bool {
-    error
-        .clone()
-        .into_server_errors()
-        .is_some_and(|errors| errors.iter().any(|(_, error)| error.code() == "OOM"))
 }
 
 fn log_failure(error: &RedisError) {

@@ -3,9 +3,9 @@
 //! `docs/upgrading.md` describes the conversion for operators.
 
 mod convert;
+mod converted;
 mod error;
-mod order_id;
 mod schema;
 
 pub use convert::convert;
-pub(crate) use order_id::OrderIds;
+pub(crate) use converted::converted_activities;

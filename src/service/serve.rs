@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 use crate::app::{self, App};
 use crate::config::{Config, Servers};
 use crate::diagnosis::{UntestedDatabase, in_product};
-use crate::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, Shortcut};
-use crate::import::OrderIds;
+use crate::http::{self, Access, ConnectionLimit, Handlers, MonitoringAccess, OrderIds, Shortcut};
+use crate::import::converted_activities;
 use crate::metric;
 use crate::store::Store;
 use crate::strategy::{Instruments, StrategyKind};
@@ -58,7 +58,7 @@ pub fn run(
         http::record_metrics();
 
         let connections = ConnectionLimit::of_process();
-        let order_ids = OrderIds::load(&config.database_url).await?;
+        let order_ids = OrderIds::new(converted_activities(&config.database_url).await?);
         let servers = Servers::new(&config, instruments).await?;
         if matches!(role, Role::Api(_)) {
             let available = StrategyKind::iter().filter(|kind| kind.open(&servers).is_ok());

@@ -51,15 +51,6 @@ mod write_failures;
 
 use std::sync::Arc;
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use sqlx::AnyConnection;
-use sqlx::any::AnyRow;
-use tokio::sync::Semaphore;
-
-use crate::domain::error::Refusal;
-use crate::domain::order::Order;
-pub use crate::domain::order::Payment;
 pub(crate) use activity::Watched;
 pub(crate) use backlog::QueuedActivity;
 pub(crate) use books::Book;
@@ -73,20 +64,21 @@ pub(crate) use connector::within;
 pub use dialect::{Dialect, Statement};
 use dialect::{Repeatable, Template, to_json};
 pub(crate) use dialect::{bind_all, placeholders};
-pub(crate) use error::{STORAGE, may_be_limit, of_response};
+pub(crate) use error::of_response;
+pub use error::{Outage, Rejection, StoreError};
 pub(crate) use event::EVENT_TYPES;
 pub use event::EventRow;
 pub(crate) use fence::{FencedRows, StockRead};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 pub(crate) use gate::GateView;
 pub(crate) use ledger::{LedgerEntry, LedgerPosition};
 pub use migration::Migrator;
 pub(crate) use migration::OpenError;
 pub(crate) use movements::{Movement, Movements};
 pub(crate) use order::OrdersOf;
-pub(crate) use outbox::{ClaimedEvent, EVENT_LEASE, REJECTIONS_MAX};
-pub(crate) use outbox::{DeadLetter, Event};
-pub(crate) use payment::{LockedOrders, OrderPayment, Paid};
-pub(crate) use payment::{PaymentOutcome, Refund};
+pub(crate) use outbox::{ClaimedEvent, DeadLetter, EVENT_LEASE, Event, REJECTIONS_MAX};
+pub(crate) use payment::{LockedOrders, OrderPayment, Paid, PaymentOutcome, Refund};
 #[cfg(test)]
 pub(crate) use places::Places;
 pub(crate) use places::Workload;
@@ -97,15 +89,20 @@ pub use primary::Role;
 pub(crate) use results::{Record, RecordUpdate, ShareId, StoredRecord};
 pub use script::Literal;
 pub(crate) use settings::READER_VERSION;
+use sqlx::AnyConnection;
+use sqlx::any::AnyRow;
 pub(crate) use standby::{CONNECTED_STANDBYS, Requirement};
 pub use stock::Fence;
-pub(crate) use stock::StockWrite;
-pub(crate) use stock::{Stock, Units};
+pub(crate) use stock::{Stock, StockWrite, Units};
 pub(crate) use ticket::{Ticket, Tickets};
+use tokio::sync::Semaphore;
 pub(crate) use transaction::{TRANSACTION_MAX, Tx};
 pub(crate) use transition::Written;
 use unreadable::{Decoder, Reports};
 use write_failures::WriteKind;
+
+use crate::domain::order::Order;
+pub use crate::domain::order::Payment;
 
 /// A handle to the database. Clones share one connection pool.
 #[derive(Debug, Clone)]
@@ -196,7 +193,7 @@ impl Store {
     }
 
     /// Checks that the database responds. It uses the spare connection, so a busy pool does not delay it.
-    pub async fn check(&self) -> Result<(), Refusal> {
+    pub async fn check(&self) -> Result<(), StoreError> {
         self.pool.ping(self.dialect).await
     }
 
@@ -215,7 +212,7 @@ impl Store {
     }
 
     /// Pauses the sales of which the database lacks an order that this process has confirmed.
-    pub(crate) async fn check_confirmed_orders(&self) -> Result<(), Refusal> {
+    pub(crate) async fn check_confirmed_orders(&self) -> Result<(), StoreError> {
         let checked = self.pool.get_after(|connection| {
             let confirmed = Arc::clone(&self.pool.confirmed);
             async move { confirmed.check(connection).await }.boxed()
@@ -224,7 +221,7 @@ impl Store {
     }
 
     /// Fails while the database cannot commit, so that no lock is taken in vain.
-    pub(crate) fn check_writable(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_writable(&self) -> Result<(), StoreError> {
         self.pool.check_writable()
     }
 
@@ -236,7 +233,7 @@ impl Store {
         + Send
         + Sync
         + 'static,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, StoreError> {
         let first = self
             .pool
             .get_after(|connection| connection.inspect(read.clone()).boxed());
@@ -244,7 +241,7 @@ impl Store {
     }
 
     /// Runs a read, or a write that is safe to repeat.
-    async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
+    async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, StoreError> {
         let read = Repeatable::new(statement)?;
         let _permit = self.read_permit().await?;
         let first = self.pool.get_after(|connection| match self.read_settings {
@@ -255,7 +252,7 @@ impl Store {
     }
 
     /// Runs a single write and returns the number of affected rows.
-    async fn execute(&self, statement: Statement) -> Result<u64, Refusal> {
+    async fn execute(&self, statement: Statement) -> Result<u64, StoreError> {
         if self.dialect != Dialect::Sqlite {
             let _permit = self.workload_permit().await?;
             let mut connection = self.pool.get().await?;
@@ -275,7 +272,7 @@ impl Store {
         &self,
         kind: WriteKind,
         statement: Statement,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let _permit = self.workload_permit().await?;
         let mut connection = self.pool.get().await?;
         connection.write_returning(kind, statement).await

@@ -29,21 +29,21 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+pub use flaw::Flaw;
+pub use instruments::Instruments;
+pub use servers::Servers;
+pub use substitute::Substitute;
 
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Order};
 pub use crate::domain::strategy::{Family, Feature, Renewal, Server, StrategyKind};
 use crate::gate::Admit;
-use crate::store::Store;
-pub use flaw::Flaw;
-pub use instruments::Instruments;
-pub use servers::Servers;
-pub use substitute::Substitute;
+use crate::store::{Store, StoreError};
 
 /// The orders that a critical section wrote, with `None` for each purchase that it left out.
 /// `Conflict` means that it lost a race and wrote nothing.
-pub type Applied = Result<Vec<Option<Order>>, Refusal>;
+pub type Applied = Result<Vec<Option<Order>>, StoreError>;
 
 /// A method of concurrency control. Every change to the stock goes through it.
 #[async_trait]

@@ -24,6 +24,8 @@ pub(crate) use self::timeline::Timeline;
 pub(crate) struct Tally {
     /// The responses by the name of their `PurchaseOutcome`.
     pub responses: BTreeMap<Cow<'static, str>, Responses>,
+    /// The `busy` responses by the name of their cause.
+    pub busy_causes: BTreeMap<Cow<'static, str>, u64>,
     pub winner_latency_us: Distribution,
     pub loser_latency_us: Distribution,
     pub refusals: Timeline,
@@ -48,6 +50,7 @@ impl Tally {
         // There is no `..`, so that a new measurement cannot be left out.
         let Self {
             responses,
+            busy_causes,
             winner_latency_us,
             loser_latency_us,
             refusals,
@@ -60,6 +63,9 @@ impl Tally {
 
         for (outcome, responses) in responses {
             self.add_responses(outcome.clone(), *responses);
+        }
+        for (cause, count) in busy_causes {
+            *self.busy_causes.entry(cause.clone()).or_default() += count;
         }
         self.winner_latency_us.merge(winner_latency_us);
         self.loser_latency_us.merge(loser_latency_us);

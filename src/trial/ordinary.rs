@@ -24,7 +24,7 @@ use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{NewOrder, Order};
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_service::store::Store;
-use flashlock_service::strategy::{Applied, Servers, Substitute};
+use flashlock_service::strategy::{Servers, Substitute};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
@@ -85,7 +85,7 @@ impl Substitute for Ordinary {
         servers: &Servers,
         activity: &Activity,
         order: &Arc<NewOrder>,
-    ) -> Applied {
+    ) -> Result<Option<Order>, Refusal> {
         if order.units() != 1 {
             return Err(Refusal::invalid("an ordinary transaction sells one unit"));
         }
@@ -99,9 +99,9 @@ impl Substitute for Ordinary {
         };
         let _thread = wait_for(&self.threads).await?;
         match purchase.buy(front).await? {
-            Outcome::Created(order) => Ok(vec![Some(order)]),
+            Outcome::Created(order) => Ok(Some(order)),
             // The service looks up the user's earlier order for the response.
-            Outcome::Duplicate => Ok(vec![None]),
+            Outcome::Duplicate => Ok(None),
             Outcome::SoldOut => Err(Refusal::SoldOut {
                 sku: order.lines[0].sku.clone(),
                 left: 0,

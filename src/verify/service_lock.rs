@@ -7,7 +7,8 @@ use flashlock_lab::adapter::protocol::{Acquired, Done, HoldState, Operation};
 use flashlock_lab::adapter::{Adapter, AdapterError, Pending, Problem};
 use flashlock_platform::clock::now;
 use flashlock_service::domain::activity::Activity;
-use flashlock_service::domain::error::Refusal;
+use flashlock_service::domain::busy::BusyCause;
+use flashlock_service::store::{Outage, StoreError};
 use flashlock_service::strategy::locked::journal::LockJournal;
 use flashlock_service::strategy::locked::record::Step;
 use flashlock_service::strategy::locked::{Held, Lock};
@@ -17,9 +18,7 @@ use tokio::runtime::Handle;
 /// The file in the service's working directory that says why its adapter failed.
 pub(crate) const FAILURE_FILE: &str = "adapter-failure";
 
-const UNAVAILABLE: Refusal = Refusal::Unavailable {
-    server: "the lock adapter",
-};
+const UNAVAILABLE: StoreError = StoreError::Unavailable(Outage::LockServer);
 
 /// The lock of a service process that runs with `--lock-adapter`.
 #[derive(Debug, Clone)]
@@ -72,16 +71,16 @@ struct Hold {
 
 #[async_trait]
 impl Lock for AdapterLock {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError> {
         let wait_ms = activity.lock.unwrap_or_default().wait_ms.unsigned_abs();
         // Runs in a spawned task so that a grant is released even if the caller is cancelled.
         let hold = tokio::spawn(Hold::acquire(self.clone(), activity.key_name(), wait_ms)).await;
-        Ok(Box::new(hold.unwrap_or(Err(Refusal::Internal))?))
+        Ok(Box::new(hold.unwrap_or(Err(StoreError::Internal))?))
     }
 }
 
 impl Hold {
-    async fn acquire(lock: AdapterLock, name: String, wait_ms: u64) -> Result<Self, Refusal> {
+    async fn acquire(lock: AdapterLock, name: String, wait_ms: u64) -> Result<Self, StoreError> {
         let adapter = &lock.adapter;
         let pending = adapter.send(Operation::acquire(&name, wait_ms));
         let id = pending.id;
@@ -92,7 +91,7 @@ impl Hold {
             UNAVAILABLE
         })?;
         if !reply.acquired {
-            return Err(Refusal::BUSY);
+            return Err(StoreError::TimedOut(BusyCause::LockWait));
         }
 
         let capabilities = adapter.library.capabilities;

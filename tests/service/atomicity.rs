@@ -8,12 +8,11 @@ use std::sync::Arc;
 use clap::Parser;
 use flashlock_service::config::{Config, Servers};
 use flashlock_service::domain::activity::{Activity, ActivityState, Guard};
-use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{
     Change, CloseReason, Correction, CorrectionKind, Line, NewOrder, Order, OrderId, Payment,
     RefundedUnits,
 };
-use flashlock_service::store::{Connector, Store};
+use flashlock_service::store::{Connector, Store, StoreError};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
@@ -91,12 +90,12 @@ impl Sale {
         &self,
         store: &Store,
         change: Change<'_>,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         let strategy = self.activity.strategy.open(&self.servers).unwrap();
         strategy.apply(store, &self.activity, &change).await
     }
 
-    async fn write(&self, store: &Store, write: Write) -> Result<(), Refusal> {
+    async fn write(&self, store: &Store, write: Write) -> Result<(), StoreError> {
         let apply = async |change: Change<'_>| self.apply(store, change).await.map(drop);
         let id = self.activity.id;
         let order = || self.order.clone().unwrap();
@@ -123,9 +122,7 @@ impl Sale {
             Write::AddStock => apply(Change::Correct(&correction(CorrectionKind::Added))).await,
             Write::Reject => {
                 let purchase = self.purchase("bob", &["tea"]);
-                store
-                    .reject(id, &[(&purchase, &Refusal::ActivityPaused)])
-                    .await
+                store.reject(id, &[(&purchase, "activity-paused")]).await
             }
         }
     }
@@ -275,15 +272,15 @@ impl Sweep {
                 let state = self.state(&sale, &context).await;
                 match &result {
                     Ok(()) => assert_eq!(state, whole, "{context}"),
-                    Err(Refusal::OutcomeUnknown) if state == whole => {}
+                    Err(StoreError::MayHaveCommitted) if state == whole => {}
                     Err(refusal) => {
                         assert_eq!(state, absent, "{context}");
-                        assert!(!refusal.is_final(), "{context}");
+                        assert!(!matches!(refusal, StoreError::Rejected(_)), "{context}");
                         errors += 1;
                     }
                 }
                 if statement.as_deref() == Some("COMMIT") {
-                    assert!(!matches!(result, Err(Refusal::Internal)), "{context}");
+                    assert!(!matches!(result, Err(StoreError::Internal)), "{context}");
                 }
                 if statement.is_none() {
                     break;

@@ -7,9 +7,8 @@ use flashlock_lab::Lab;
 use flashlock_lab::proxy::Point;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_service::domain::activity::Activity;
-use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{Change, CloseReason, Line, NewOrder, OrderId};
-use flashlock_service::store::{Connector, Store};
+use flashlock_service::store::{Connector, Store, StoreError};
 use flashlock_service::strategy::Strategy;
 use flashlock_service::strategy::db_conditional_update::ConditionalUpdate;
 use flashlock_service::strategy::db_for_update::ForUpdate;
@@ -48,7 +47,7 @@ impl Batches {
         &self,
         strategy: &dyn Strategy,
         purchases: &[&str],
-    ) -> Result<Vec<bool>, Refusal> {
+    ) -> Result<Vec<bool>, StoreError> {
         let orders: Vec<_> = purchases.iter().map(|text| self.parse(text)).collect();
         let booked = strategy
             .apply(&self.store, &self.activity, &Change::Book(&orders))
@@ -204,7 +203,7 @@ async fn run_short_during_a_booking(database: &str, lock_waits: &str) {
         };
         let (booked, ()) = join!(batches.book(&ConditionalUpdate, &purchases), take_stock);
 
-        assert!(matches!(booked, Err(Refusal::Conflict)), "{booked:?}");
+        assert!(matches!(booked, Err(StoreError::Conflict)), "{booked:?}");
         assert_eq!(shop.check_books(activity).await, [9, 1]);
         assert_eq!(events(shop, activity).await, 0);
     }
@@ -406,7 +405,7 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
             attempt(n, change).await
         })
         .await;
-        assert!(matches!(result, Err(Refusal::Conflict)), "{result:?}");
+        assert!(matches!(result, Err(StoreError::Conflict)), "{result:?}");
     }
     assert_eq!(shop.check_books(activity).await, [6]);
 }

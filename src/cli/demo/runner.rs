@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use flashlock_analysis::report::excerpt::{self, Excerpt};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::{Lab, LabError};
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use flashlock_trial::definition::RunConditions;
 use flashlock_trial::fault::{self, FaultPlan};
@@ -60,11 +61,11 @@ impl Runner {
     pub(super) fn start(&self, job: Job) -> Result<(), Refusal> {
         let mut runs = self.runs();
         if runs.values().any(|run| matches!(run.state, State::Running)) {
-            return Err(Refusal::BUSY);
+            return Err(Refusal::from(BusyCause::RequestLimit));
         }
         self.jobs
             .try_send(job.clone())
-            .map_err(|_stopping| Refusal::BUSY)?;
+            .map_err(|_stopping| BusyCause::RequestLimit)?;
         runs.insert(
             JobKind::from(&job),
             Run {

@@ -6,7 +6,8 @@ use std::collections::HashMap;
 use std::future::ready;
 use std::hash::Hash;
 use std::iter::{from_fn, once};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,8 +18,9 @@ use uuid::Uuid;
 
 pub(super) use self::split::run_in_parts;
 use super::lock;
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
 use crate::metric;
+use crate::store::StoreError;
 
 /// Callers receive `Busy` when this many items are queued.
 pub(super) const QUEUE_MAX: usize = 10_000;
@@ -40,7 +42,7 @@ struct Request<T, R> {
     deadline: Instant,
     /// The worker takes the item by sending on this, and the caller withdraws it by closing it.
     taken: Option<oneshot::Sender<()>>,
-    reply: oneshot::Sender<Result<R, Refusal>>,
+    reply: oneshot::Sender<Result<R, StoreError>>,
 }
 
 impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
@@ -54,7 +56,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
         call: impl Fn(Vec<T>) -> F + Clone + Send + Sync + 'static,
     ) -> Self
     where
-        F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+        F: Future<Output = Result<Vec<R>, StoreError>> + Send + 'static,
     {
         Self::taking_turns(name, size, workers, move || ready(call.clone()))
     }
@@ -70,7 +72,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     where
         W: Future<Output = C> + Send,
         C: Fn(Vec<T>) -> F + Send + Sync,
-        F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+        F: Future<Output = Result<Vec<R>, StoreError>> + Send + 'static,
     {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let receiver = Arc::new(Mutex::new(receiver));
@@ -111,24 +113,26 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
 
     /// Queues an item and waits for its result. If this is cancelled before its batch starts, the
     /// item is dropped.
-    pub(crate) async fn submit(&self, item: T) -> Result<R, Refusal> {
+    pub(crate) async fn submit(&self, item: T) -> Result<R, StoreError> {
         let result = self.enqueue(item, Instant::now() + WAIT_MAX, None)?;
-        result.await.unwrap_or(Err(Refusal::OutcomeUnknown))
+        result.await.unwrap_or(Err(StoreError::MayHaveCommitted))
     }
 
     /// Like [`Self::submit`], but returns `Busy` at `deadline` unless the item's batch has started.
-    pub(crate) async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, Refusal> {
+    pub(crate) async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, StoreError> {
         let (take, mut taken) = oneshot::channel();
         let mut result = self.enqueue(item, deadline, Some(take))?;
         let result = match timeout_at(deadline, &mut result).await {
             Ok(result) => result,
             Err(_elapsed) => {
                 taken.close();
-                taken.try_recv().map_err(|_withdrawn| Refusal::BUSY)?;
+                taken
+                    .try_recv()
+                    .map_err(|_withdrawn| StoreError::TimedOut(BusyCause::QueueWait))?;
                 result.await
             }
         };
-        result.unwrap_or(Err(Refusal::OutcomeUnknown))
+        result.unwrap_or(Err(StoreError::MayHaveCommitted))
     }
 
     fn enqueue(
@@ -136,7 +140,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
         item: T,
         deadline: Instant,
         taken: Option<oneshot::Sender<()>>,
-    ) -> Result<oneshot::Receiver<Result<R, Refusal>>, Refusal> {
+    ) -> Result<oneshot::Receiver<Result<R, StoreError>>, StoreError> {
         let (reply, result) = oneshot::channel();
         let request = Request {
             item,
@@ -146,7 +150,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
         };
         self.queue
             .try_send(request)
-            .map_err(|_full| Refusal::BUSY)?;
+            .map_err(|_full| StoreError::TimedOut(BusyCause::QueueFull))?;
         Ok(result)
     }
 }
@@ -194,7 +198,9 @@ fn take_batch<T, R>(
             || now > request.deadline
             || request.taken.take().is_some_and(|it| it.send(()).is_err());
         if is_stale {
-            let _caller_left = request.reply.send(Err(Refusal::BUSY));
+            let _caller_left = request
+                .reply
+                .send(Err(StoreError::TimedOut(BusyCause::QueueWait)));
             return None;
         }
         Some(request)
@@ -208,25 +214,28 @@ async fn process<T: Clone + Send, R: Send + 'static, F>(
     call: &(impl Fn(Vec<T>) -> F + Sync),
 ) -> bool
 where
-    F: Future<Output = Result<Vec<R>, Refusal>> + Send + 'static,
+    F: Future<Output = Result<Vec<R>, StoreError>> + Send + 'static,
 {
     let attempt = |part: &[Request<T, R>]| {
         let items = part.iter().map(|request| request.item.clone()).collect();
         // The call runs in its own task, so that a panic fails the batch without stopping the
         // worker.
-        tokio::spawn(call(items)).map(|joined| joined.unwrap_or(Err(Refusal::OutcomeUnknown)))
+        tokio::spawn(call(items)).map(|joined| joined.unwrap_or(Err(StoreError::MayHaveCommitted)))
     };
     let mut has_timed_out = false;
-    let reply = |part: Vec<Request<T, R>>, results: Result<Vec<R>, Refusal>| match results {
+    let reply = |part: Vec<Request<T, R>>, results: Result<Vec<R>, StoreError>| match results {
         Ok(results) => {
             for (request, result) in part.into_iter().zip(results) {
                 let _caller_left = request.reply.send(Ok(result));
             }
         }
-        Err(refusal) => {
-            has_timed_out |= matches!(refusal, Refusal::Busy { .. } | Refusal::OutcomeUnknown);
+        Err(error) => {
+            has_timed_out |= matches!(
+                error,
+                StoreError::TimedOut(_) | StoreError::MayHaveCommitted
+            );
             for request in part {
-                let _caller_left = request.reply.send(Err(refusal.clone()));
+                let _caller_left = request.reply.send(Err(error.clone()));
             }
         }
     };
@@ -254,7 +263,7 @@ mod tests {
         let (requests, mut results): (Vec<_>, Vec<_>) = [0, 2]
             .into_iter()
             .map(|item| {
-                let (reply, result) = oneshot::channel::<Result<u64, Refusal>>();
+                let (reply, result) = oneshot::channel::<Result<u64, StoreError>>();
                 let deadline = start + WAIT_MAX + Duration::from_secs(item);
                 (
                     Request {
@@ -279,7 +288,7 @@ mod tests {
         );
         assert!(matches!(
             results[0].try_recv(),
-            Ok(Err(Refusal::Busy { .. }))
+            Ok(Err(StoreError::TimedOut(_)))
         ));
     }
 
@@ -298,7 +307,7 @@ mod tests {
                 .inspect(|_| resume.notify_one()),
         );
         assert!(
-            matches!(results, (Ok(1), Err(Refusal::Busy { .. }))),
+            matches!(results, (Ok(1), Err(StoreError::TimedOut(_)))),
             "{results:?}"
         );
     }
@@ -315,7 +324,7 @@ mod tests {
         let expired = batcher
             .submit_by(1, Instant::now() + Duration::from_millis(20))
             .await;
-        assert!(matches!(expired, Err(Refusal::Busy { .. })));
+        assert!(matches!(expired, Err(StoreError::TimedOut(_))));
         let (second, third, ()) = futures::join!(batcher.submit(2), batcher.submit(3), async {
             turn.notify_one()
         });
@@ -341,7 +350,7 @@ mod tests {
     async fn a_bad_item_fails_alone() {
         let echo = |items: Vec<u32>| async move {
             if items.contains(&2) {
-                Err(Refusal::Internal)
+                Err(StoreError::Internal)
             } else {
                 Ok(items)
             }

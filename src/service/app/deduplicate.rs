@@ -11,7 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use buyer_index::BuyerIndex;
 use jiff::Timestamp;
+pub(super) use last_read::LastRead;
+pub(super) use replays::Replays;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -21,12 +24,10 @@ use super::reserve::backlog::Backlog;
 use super::reserve::gate_client::GateClient;
 use super::timer::Timer;
 use crate::domain::activity::{Activity, Sku};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::store::{Stock, Store};
-use buyer_index::BuyerIndex;
-pub(super) use last_read::LastRead;
-pub(super) use replays::Replays;
+use crate::store::{Stock, Store, StoreError};
 
 const BATCH_SIZE: usize = 512;
 /// Purchases skip the pre-check for this long after one has found the activity open and in stock.
@@ -181,7 +182,7 @@ impl Reader {
         self: Arc<Self>,
         turn: Option<Store>,
         purchases: Vec<Arc<NewOrder>>,
-    ) -> Result<Vec<Finding>, Refusal> {
+    ) -> Result<Vec<Finding>, StoreError> {
         let reservations = match &self.gate {
             Some(gate) => gate.reservations(&purchases).await,
             None => Vec::new(),
@@ -193,7 +194,11 @@ impl Reader {
         let stock = store.stock(self.activity).await?;
         if stock.opens_at != self.opens_at {
             self.is_outdated.store(true, Ordering::Relaxed);
-            return Err(Refusal::BUSY);
+            let finding = || Finding {
+                verdict: Err(BusyCause::ActivityChanged.into()),
+                was_reserved: None,
+            };
+            return Ok(purchases.iter().map(|_| finding()).collect());
         }
         self.last_read.record(&stock);
         let orders = self.existing_orders(&store, &purchases, &stock).await?;
@@ -217,7 +222,7 @@ impl Reader {
         store: &Store,
         purchases: &[Arc<NewOrder>],
         stock: &Stock,
-    ) -> Result<Vec<Order>, Refusal> {
+    ) -> Result<Vec<Order>, StoreError> {
         // The index cannot catch up while a backlog drains, and trying would slow the consumers.
         let backlog = self.gate.as_ref().and_then(|gate| gate.backlog.as_ref());
         if backlog.is_some_and(|backlog| backlog.was_seen()) {

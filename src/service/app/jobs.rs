@@ -180,6 +180,6 @@ impl App {
                 outcome = result.map(|()| true);
             }
         }
-        outcome
+        Ok(outcome?)
     }
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use pacer::{Allowance, Pacer, Ticket};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -18,7 +19,6 @@ use crate::domain::error::Refusal;
 use crate::metric;
 use crate::sink::{Failure, Scope, SendError, Sink};
 use crate::store::{ClaimOrder, ClaimedEvent, Store};
-use pacer::{Allowance, Pacer, Ticket};
 
 pub(super) const JOB: &str = "event delivery";
 const DELIVERY: Work = Work::For(JOB, Uuid::nil());
@@ -231,6 +231,7 @@ impl Relay {
                 delay,
                 error.kind == Failure::Rejected,
             )
-            .await
+            .await?;
+        Ok(())
     }
 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::batch::{Batcher, PerActivity};
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::store::{LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Store};
+use crate::store::{
+    LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Rejection, Store, StoreError,
+};
 
 const BATCH_SIZE: usize = 256;
 /// One transaction writes while the other commits.
@@ -54,12 +55,12 @@ impl Payments {
         );
         match batched
             .await
-            .unwrap_or(Err(Refusal::OutcomeUnknown))
+            .unwrap_or(Err(StoreError::MayHaveCommitted))
             .flatten()
         {
             // A payment waits for a locked order, or repeats a lost race, on its own, so that it
             // cannot delay or fail the others.
-            Err(Refusal::OrderNotFound | Refusal::Conflict) => {
+            Err(StoreError::Rejected(Rejection::OrderNotFound) | StoreError::Conflict) => {
                 Box::pin(self.store.pay(order, payment)).await
             }
             paid => paid,
@@ -80,16 +81,16 @@ impl Payments {
                     Ok(Some(closed)) => Ok((PaymentOutcome::RefundDue, closed)),
                     // This waits for a locked order, and records a payment that moves no stock.
                     Ok(None) => self.pay(order.id, payment).await,
-                    Err(refusal) => Err(refusal),
+                    Err(error) => Err(error),
                 };
-                if !matches!(result, Err(Refusal::Conflict)) {
+                if !matches!(result, Err(StoreError::Conflict)) {
                     return result;
                 }
             }
-            Err(Refusal::Conflict)
+            Err(StoreError::Conflict)
         };
         timeout(BATCH_TIMEOUT, attempts)
             .await
-            .unwrap_or(Err(Refusal::OutcomeUnknown))
+            .unwrap_or(Err(StoreError::MayHaveCommitted))
     }
 }

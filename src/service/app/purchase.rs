@@ -198,7 +198,7 @@ impl App {
             let mut task = self.tasks.spawn(in_current_request(async move {
                 let permits = tokio::select! {
                     biased;
-                    Ok(()) = left => Err(Refusal::BUSY),
+                    Ok(()) = left => Err(BusyCause::QueueWait.into()),
                     permits = waiting => permits,
                 };
                 // Boxing this keeps a waiting purchase small.

@@ -14,9 +14,10 @@ use uuid::Uuid;
 
 use super::batch::{Batcher, PerActivity};
 use crate::domain::activity::{Activity, ActivityFilter, ActivityState, Position, Sku};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::store::{Store, Units};
+use crate::store::{Store, StoreError, Units};
 
 const BATCH_SIZE: usize = 512;
 /// With a second worker, one slow read does not delay all later requests.
@@ -36,9 +37,9 @@ pub struct ActivitySnapshot {
 #[derive(Debug)]
 pub(crate) struct Reads {
     store: Store,
-    settings: PerActivity<(), Result<Arc<Activity>, Refusal>>,
-    activities: PerActivity<(), Result<Arc<ActivitySnapshot>, Refusal>>,
-    orders: PerActivity<OrderId, Result<Option<Order>, Refusal>>,
+    settings: PerActivity<(), Result<Arc<Activity>, StoreError>>,
+    activities: PerActivity<(), Result<Arc<ActivitySnapshot>, StoreError>>,
+    orders: PerActivity<OrderId, Result<Option<Order>, StoreError>>,
 }
 
 impl Reads {
@@ -60,9 +61,7 @@ impl Reads {
                 async move { store.orders_by_id(&ids).await }
             })
         });
-        timeout(READ_TIMEOUT, batcher.submit(id))
-            .await
-            .unwrap_or(Err(Refusal::BUSY))?
+        read(batcher.submit(id)).await
     }
 
     /// Returns the activity's settings, which all the first buyers of a spike need.
@@ -80,9 +79,7 @@ impl Reads {
                 }
             })
         });
-        timeout(READ_TIMEOUT, batcher.submit(()))
-            .await
-            .unwrap_or(Err(Refusal::BUSY))?
+        read(batcher.submit(())).await
     }
 
     /// Returns the activity, or `NotFound`.
@@ -94,9 +91,7 @@ impl Reads {
                 async move { Ok(vec![snapshot(&store, id).await; requests.len()]) }
             })
         });
-        timeout(READ_TIMEOUT, batcher.submit(()))
-            .await
-            .unwrap_or(Err(Refusal::BUSY))?
+        read(batcher.submit(())).await
     }
 
     /// Lists activities in descending order of id.
@@ -107,7 +102,7 @@ impl Reads {
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
         let store = self.store.for_lists();
-        with_stock(&store, store.activities(filter, after, limit).await?).await
+        Ok(with_stock(&store, store.activities(filter, after, limit).await?).await?)
     }
 
     /// Returns a page of the list that has running activities first, and the position of its last
@@ -132,15 +127,23 @@ impl Reads {
     }
 }
 
-async fn snapshot(store: &Store, id: Uuid) -> Result<Arc<ActivitySnapshot>, Refusal> {
+/// Waits for the result of one request in a shared read.
+async fn read<T>(
+    request: impl Future<Output = Result<Result<T, StoreError>, StoreError>>,
+) -> Result<T, Refusal> {
+    let result = timeout(READ_TIMEOUT, request).await;
+    Ok(result.map_err(|_elapsed| BusyCause::SlowDatabase)???)
+}
+
+async fn snapshot(store: &Store, id: Uuid) -> Result<Arc<ActivitySnapshot>, StoreError> {
     let mut snapshots = with_stock(store, vec![store.activity(id).await?]).await?;
-    snapshots.pop().map(Arc::new).ok_or(Refusal::Internal)
+    snapshots.pop().map(Arc::new).ok_or(StoreError::Internal)
 }
 
 async fn with_stock(
     store: &Store,
     activities: Vec<(Activity, ActivityState)>,
-) -> Result<Vec<ActivitySnapshot>, Refusal> {
+) -> Result<Vec<ActivitySnapshot>, StoreError> {
     let ids: Vec<Uuid> = activities.iter().map(|(activity, _)| activity.id).collect();
     let mut counts = store.stock_counts(&ids).await?;
     let now = store.now().await?;

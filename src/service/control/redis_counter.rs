@@ -8,9 +8,9 @@ use uuid::Uuid;
 
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder};
+use crate::domain::order::{Change, NewOrder, Order};
 use crate::gate::Redis;
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 use crate::strategy::Applied;
 
 const CHECK_AND_DECREMENT: &str = "
@@ -40,7 +40,7 @@ impl Counter {
         store: &Store,
         activity: &Activity,
         order: &Arc<NewOrder>,
-    ) -> Applied {
+    ) -> Result<Option<Order>, Refusal> {
         let key = stock_key(activity.id);
         if !self.take(&key, order.units()).await? {
             let sku = order.lines.first().ok_or(Refusal::Internal)?.sku.clone();
@@ -50,12 +50,12 @@ impl Counter {
         let booked = book_unchecked(store, activity, order).await;
         let may_be_booked = matches!(
             booked.as_deref(),
-            Ok([Some(_)]) | Err(Refusal::OutcomeUnknown)
+            Ok([Some(_)]) | Err(StoreError::MayHaveCommitted)
         );
         if !may_be_booked {
             let _left: i64 = self.redis.incr(&key, order.units()).await?;
         }
-        booked
+        Ok(booked?.pop().flatten())
     }
 
     /// Takes `units` from the counter, or returns `false` if it has too few.

@@ -2,9 +2,8 @@
 //! and otherwise tell the client to try again. Nothing limits the number of contenders.
 
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 use crate::strategy::Applied;
 
 pub(super) async fn book(store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
@@ -13,12 +12,12 @@ pub(super) async fn book(store: &Store, activity: &Activity, change: &Change<'_>
     let mut tx = store.begin().await?;
     let written = tx.write(activity, change, &stock).await?;
     for (sku, delta) in &written.units {
-        let read = stock.skus.get(sku).ok_or(Refusal::Internal)?;
+        let read = stock.skus.get(sku).ok_or(StoreError::Internal)?;
         if !tx
             .set_stock_at(activity.id, sku, read.left + delta, read.version)
             .await?
         {
-            return Err(Refusal::Conflict);
+            return Err(StoreError::Conflict);
         }
     }
     tx.commit().await?;

@@ -11,9 +11,8 @@ use sqlx::AnyConnection;
 use super::durability::{self, Replication, Settings};
 use super::report::{Check, Report};
 use super::untested::UntestedDatabase;
-use crate::domain::error::Refusal;
 use crate::gate::{ReplicaSet, Replicas};
-use crate::store::{Connector, Dialect, Layout, MultiWriter, Role, Store};
+use crate::store::{Connector, Dialect, Layout, MultiWriter, Role, Store, StoreError};
 
 /// A setting that can lose confirmed data.
 #[derive(Debug, Clone)]
@@ -44,7 +43,7 @@ impl Consequence {
 
 impl Risk {
     /// Reads the current risks of the database.
-    pub(crate) async fn of_database(store: &Store) -> Result<Vec<Self>, Refusal> {
+    pub(crate) async fn of_database(store: &Store) -> Result<Vec<Self>, StoreError> {
         let connector = store.connector();
         // Every session of SQLite sets `synchronous = FULL`.
         if connector.dialect() == Dialect::Sqlite {

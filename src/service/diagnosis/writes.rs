@@ -6,8 +6,7 @@ use sqlx::{AssertSqlSafe, Connection, Executor};
 use uuid::Uuid;
 
 use super::report::{Check, Report};
-use crate::domain::error::Refusal;
-use crate::store::{Connector, Dialect, STATEMENT_MAX, STORAGE, of_response, within};
+use crate::store::{Connector, Dialect, Outage, STATEMENT_MAX, StoreError, of_response, within};
 
 /// SQLite's log grows to 4 MiB between checkpoints.
 const FREE_BYTES_MIN: u64 = 4 << 20;
@@ -43,13 +42,13 @@ pub async fn check_writes(url: &str, report: &mut Report) {
         Err(error) => {
             let problem = format!("a trial order was refused ({error})");
             match error.as_database_error().map(of_response) {
-                Some(Refusal::Unavailable { server: STORAGE }) => report.fail(
+                Some(StoreError::Unavailable(Outage::Storage)) => report.fail(
                     Check::Writes,
                     problem,
                     "free some space on the database's disk, or raise the limit of its tables",
                 ),
                 // A rule of the operator's may reject only made-up orders.
-                Some(Refusal::Internal | Refusal::Conflict) => report.warn(
+                Some(StoreError::Internal | StoreError::Conflict) => report.warn(
                     Check::Writes,
                     problem,
                     "check that no trigger, constraint or policy on orders or outbox refuses real orders",

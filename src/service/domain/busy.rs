@@ -1,18 +1,52 @@
 //! The reasons for which a request receives `busy`.
 
-/// Why a request has to be retried. The message is the problem's detail.
-#[derive(Debug, Clone, Copy, thiserror::Error)]
+use serde::Serialize;
+
+/// Why a request had no effect and has to be retried.
+///
+/// The name is the problem's `cause`, and the message its `detail`.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    thiserror::Error,
+    Serialize,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum BusyCause {
-    /// A wait ran out: for other requests, a lock, a connection or a statement.
-    #[error(
-        "the service is overloaded, or is waiting for a lock or a slow server; retry the same \
-         request"
-    )]
-    Timeout,
     #[error("there are too many concurrent requests; retry the same request")]
     RequestLimit,
+    #[error("the queue is full, because requests arrive faster than they complete; retry later")]
+    QueueFull,
+    #[error("the request waited too long behind earlier ones; retry the same request")]
+    QueueWait,
+    #[error("no connection to the database became free in time; retry the same request")]
+    ConnectionWait,
+    #[error("a lock was not granted in time; retry the same request")]
+    LockWait,
+    #[error("the database did not respond in time; retry the same request")]
+    SlowDatabase,
     #[error(
-        "the order is not booked yet, because it waits in the activity's queue; retry the same \
+        "too many orders wait to be booked or compete for the stock, or Redis is out of memory; \
+         retry the same request"
+    )]
+    GateFull,
+    #[error(
+        "Redis does not admit buyers, because its copy of the activity is out of date or its \
+         clock is ahead; retry the same request"
+    )]
+    GateOutdated,
+    #[error("the user's previous order is still being released; retry the same request")]
+    EarlierOrder,
+    #[error("the activity has just been changed; retry the same request")]
+    ActivityChanged,
+    #[error(
+        "the order is not booked yet, because it waits in the activity's backlog; retry the same \
          request"
     )]
     OrderQueued,
@@ -30,18 +64,26 @@ pub enum BusyCause {
         "the order is not booked yet, because its purchase has not finished; retry the same request"
     )]
     OrderReserved,
-    #[error("the order repeatedly conflicted with other writes; retry the same request")]
+    #[error("the request repeatedly conflicted with other writes; retry the same request")]
     Conflicts,
-    #[error(
-        "too many orders wait to be booked or compete for the stock, or Redis is out of memory; \
-         retry the same request"
-    )]
-    GateFull,
-    #[error(
-        "Redis does not admit buyers, because its copy of the activity is out of date or its \
-         clock is ahead; retry the same request"
-    )]
-    GateOutdated,
-    #[error("the user's previous order is still being released; retry the same request")]
-    EarlierOrder,
+}
+
+impl BusyCause {
+    /// The causes that a purchase can have.
+    pub(crate) const OF_PURCHASES: [Self; 10] = [
+        Self::RequestLimit,
+        Self::QueueFull,
+        Self::QueueWait,
+        Self::ConnectionWait,
+        Self::LockWait,
+        Self::SlowDatabase,
+        Self::GateFull,
+        Self::GateOutdated,
+        Self::EarlierOrder,
+        Self::ActivityChanged,
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        self.into()
+    }
 }

@@ -160,10 +160,7 @@ pub enum Refusal {
     /// Service busy
     #[error("{cause}")]
     #[strum(props(status = 503, retry_s = 1))]
-    Busy {
-        #[serde(skip)]
-        cause: BusyCause,
-    },
+    Busy { cause: BusyCause },
     /// Outcome unknown
     #[error("the request may have taken effect; retry the same request to learn its outcome")]
     #[strum(props(status = 503, retry_s = 2))]
@@ -211,11 +208,6 @@ impl From<BusyCause> for Refusal {
 }
 
 impl Refusal {
-    /// The refusal of a request whose wait has run out.
-    pub const BUSY: Self = Self::Busy {
-        cause: BusyCause::Timeout,
-    };
-
     /// Creates an [`InvalidRequest`](Self::InvalidRequest) with `why` as its detail.
     pub fn invalid(why: impl ToString) -> Self {
         Self::InvalidRequest {

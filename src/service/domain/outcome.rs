@@ -1,7 +1,8 @@
 //! The ways in which a purchase can end, as the results of a sale and the metrics count them.
 
-use strum::VariantNames;
+use strum::{VariantArray, VariantNames};
 
+use super::busy::BusyCause;
 use super::error::{ProblemType, Refusal};
 
 #[derive(Debug, Clone, Copy)]
@@ -13,6 +14,8 @@ pub(crate) enum PurchaseOutcome {
     Replayed,
     /// The caller had closed its connection before the response.
     Abandoned,
+    Busy(BusyCause),
+    /// Any other refusal.
     Refused {
         problem: ProblemType,
         status: u16,
@@ -21,7 +24,7 @@ pub(crate) enum PurchaseOutcome {
 
 impl PurchaseOutcome {
     /// The number of different outcomes.
-    pub(crate) const COUNT: usize = Refusal::VARIANTS.len() + 5;
+    pub(crate) const COUNT: usize = 5 + Refusal::VARIANTS.len() + BusyCause::VARIANTS.len();
 
     /// Returns every outcome that a purchase of an existing activity can have.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
@@ -35,7 +38,6 @@ impl PurchaseOutcome {
             (ProblemType::Limited, 429),
             (ProblemType::Internal, 500),
             (ProblemType::ActivityPaused, 503),
-            (ProblemType::Busy, 503),
             (ProblemType::OutcomeUnknown, 503),
             (ProblemType::Unavailable, 503),
             (ProblemType::Conflict, 503),
@@ -48,7 +50,8 @@ impl PurchaseOutcome {
             Self::Abandoned,
         ];
         let refusals = refusals.map(|(problem, status)| Self::Refused { problem, status });
-        others.into_iter().chain(refusals)
+        let busy = BusyCause::OF_PURCHASES.map(Self::Busy);
+        others.into_iter().chain(busy).chain(refusals)
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -58,6 +61,7 @@ impl PurchaseOutcome {
             Self::AcceptedAgain => "accepted-again",
             Self::Replayed => "replayed",
             Self::Abandoned => "abandoned",
+            Self::Busy(_) => "busy",
             Self::Refused { problem, .. } => Refusal::VARIANTS[problem as usize],
         }
     }
@@ -70,6 +74,7 @@ impl PurchaseOutcome {
             Self::Replayed => 200,
             // No response has this status. nginx logs it for such a request.
             Self::Abandoned => 499,
+            Self::Busy(_) => 503,
             Self::Refused { status, .. } => status,
         }
     }
@@ -83,15 +88,19 @@ impl PurchaseOutcome {
             Self::Replayed => 3,
             Self::Abandoned => 4,
             Self::Refused { problem, .. } => 5 + problem as usize,
+            Self::Busy(cause) => 5 + Refusal::VARIANTS.len() + cause as usize,
         }
     }
 }
 
 impl From<&Refusal> for PurchaseOutcome {
     fn from(refusal: &Refusal) -> Self {
-        Self::Refused {
-            problem: refusal.into(),
-            status: refusal.status(),
+        match refusal {
+            Refusal::Busy { cause } => Self::Busy(*cause),
+            _ => Self::Refused {
+                problem: refusal.into(),
+                status: refusal.status(),
+            },
         }
     }
 }

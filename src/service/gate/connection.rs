@@ -17,7 +17,6 @@ use redis::{
 use tokio::time::timeout;
 
 use super::patience;
-use crate::domain::error::Refusal;
 
 /// Even a process that stays behind its work gives up after this multiple of the timeout.
 const OVERTIME_FACTOR: u32 = 3;
@@ -204,13 +203,6 @@ impl ConnectionLike for Redis {
             Server::One(master) => master.info.redis_settings().db(),
             Server::Cluster(_) => 0,
         }
-    }
-}
-
-impl From<RedisError> for Refusal {
-    fn from(error: RedisError) -> Self {
-        tracing::warn!(%error, "Redis is unavailable");
-        Self::Unavailable { server: "Redis" }
     }
 }
 

@@ -31,11 +31,11 @@ use uuid::Uuid;
 
 use super::restock::{self, CountUpdate, NewCount, UpdateResult};
 use super::snapshot::{self, Contents, Hold, Snapshot};
-use super::{Gate, ORPHAN_AGE_MS, Queue, Totals, is_out_of_memory};
+use super::{Gate, ORPHAN_AGE_MS, Queue, Totals};
 use crate::domain::activity::{Sku, is_units};
-use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
-use crate::store::{GateView, READER_VERSION, Store};
+use crate::gate::GateError;
+use crate::store::{GateView, READER_VERSION, Rejection, Store, StoreError};
 
 /// The lease on reconciling a shard is slightly shorter than the job's interval.
 const LEASE_MS: u64 = 900;
@@ -69,7 +69,7 @@ pub struct Reading {
 
 impl Reading {
     /// Reads gates of one shard.
-    pub async fn of(gates: &[Gate]) -> Result<Vec<Result<Self, Refusal>>, Refusal> {
+    pub async fn of(gates: &[Gate]) -> Result<Vec<Result<Self, GateError>>, GateError> {
         let readings = gates
             .iter()
             .zip(snapshot::read_all(gates).await?)
@@ -77,7 +77,7 @@ impl Reading {
         Ok(join_all(readings).await)
     }
 
-    async fn with_queue(gate: &Gate, contents: Contents) -> Result<Self, Refusal> {
+    async fn with_queue(gate: &Gate, contents: Contents) -> Result<Self, GateError> {
         let mut reading = Self {
             unqueued: contents.snapshot.holds.len(),
             snapshot: contents.snapshot,
@@ -117,11 +117,11 @@ impl Reading {
 }
 
 /// Reconciles one gate with the database.
-pub(crate) async fn reconcile_one(store: &Store, gate: &Gate) -> Result<Reconciled, Refusal> {
+pub(crate) async fn reconcile_one(store: &Store, gate: &Gate) -> Result<Reconciled, GateError> {
     reconcile_all(store, std::slice::from_ref(gate))
         .await?
         .pop()
-        .ok_or(Refusal::Internal)?
+        .ok_or(StoreError::Internal)?
 }
 
 /// Reconciles all gates of one shard, and returns a result for each. Once none has stale counts, it
@@ -129,7 +129,7 @@ pub(crate) async fn reconcile_one(store: &Store, gate: &Gate) -> Result<Reconcil
 pub(crate) async fn reconcile_shard(
     store: &Store,
     gates: &[Gate],
-) -> Result<Vec<Result<Reconciled, Refusal>>, Refusal> {
+) -> Result<Vec<Result<Reconciled, GateError>>, GateError> {
     let results = reconcile_all(store, gates).await?;
     for (gate, result) in gates.iter().zip(&results) {
         let is_safe = match result {
@@ -159,7 +159,7 @@ pub(crate) async fn reconcile_shard(
 async fn reconcile_all(
     store: &Store,
     gates: &[Gate],
-) -> Result<Vec<Result<Reconciled, Refusal>>, Refusal> {
+) -> Result<Vec<Result<Reconciled, GateError>>, GateError> {
     let readings = Reading::of(gates).await?;
     let reserved: Vec<Uuid> = readings
         .iter()
@@ -175,7 +175,7 @@ async fn reconcile_all(
         .map(|(gate, reading)| async move {
             let database = views
                 .get(&gate.activity)
-                .ok_or(Refusal::NotFound { what: "activity" })?;
+                .ok_or(StoreError::Rejected(Rejection::NotFound("activity")))?;
             gate.reconcile(&reading?, database).await
         });
     Ok(join_all(results).await)
@@ -187,7 +187,7 @@ impl Gate {
     ///
     /// The lease is named after this gate, so that deployments with separate databases can share a
     /// Redis. The processes of one deployment must therefore pick the same gate of the shard.
-    pub(crate) async fn claim_reconciliation(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn claim_reconciliation(&self) -> Result<bool, GateError> {
         let key = self.key("healer");
         let mut claim = cmd("SET");
         claim.arg((key, READER_VERSION, "NX", "GET", "PX", LEASE_MS));
@@ -200,7 +200,7 @@ impl Gate {
                     .is_ok_and(|version: i64| version < READER_VERSION)),
             Ok(None) => Ok(true),
             // Deleting the gates of ended activities frees memory.
-            Err(error) if is_out_of_memory(&error) => Ok(true),
+            Err(error) if GateError::classify(&error) == GateError::OutOfMemory => Ok(true),
             Err(error) => Err(error.into()),
         }
     }
@@ -210,7 +210,7 @@ impl Gate {
         &self,
         reading: &Reading,
         database: &GateView,
-    ) -> Result<Reconciled, Refusal> {
+    ) -> Result<Reconciled, GateError> {
         let redis = &reading.snapshot;
         let counts = self.expected_counts(reading, database).await?;
         let mut reconciled = Reconciled {
@@ -282,7 +282,7 @@ impl Gate {
         &self,
         reading: &Reading,
         database: &GateView,
-    ) -> Result<BTreeMap<Sku, i64>, Refusal> {
+    ) -> Result<BTreeMap<Sku, i64>, GateError> {
         let mut counts = database.available.clone();
         for hold in unbooked(&reading.snapshot.holds, database) {
             for line in &hold.order.lines {

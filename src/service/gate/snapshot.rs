@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::{Gate, QUEUE_INDEX, QUEUE_STATE, field};
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, OrderId};
+use crate::gate::GateError;
 
 /// A reservation: an order that Redis has admitted and that is not known to be in the database.
 #[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
@@ -66,7 +66,7 @@ impl Snapshot {
 
 impl Gate {
     /// Returns the order's reservation, queued or not, if it has one.
-    pub async fn hold(&self, id: OrderId) -> Result<Option<Hold>, Refusal> {
+    pub async fn hold(&self, id: OrderId) -> Result<Option<Hold>, GateError> {
         let purchase = id.purchase.to_string();
         let (time, held, queued): (_, Option<String>, Option<String>) = pipe()
             .cmd("TIME")
@@ -79,7 +79,7 @@ impl Gate {
     }
 
     /// Returns whether each of the orders has a reservation, queued or not.
-    pub(crate) async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, Refusal> {
+    pub(crate) async fn are_held(&self, orders: &[Arc<NewOrder>]) -> Result<Vec<bool>, GateError> {
         type Records = Vec<Option<String>>;
         let (held, queued): (Records, Records) = pipe()
             .add_command(find(&self.holds, orders))
@@ -123,7 +123,9 @@ impl Gate {
 }
 
 /// Reads gates of one shard in a single pipeline. A damaged key fails only its own gate.
-pub(super) async fn read_all(gates: &[Gate]) -> Result<Vec<Result<Contents, Refusal>>, Refusal> {
+pub(super) async fn read_all(
+    gates: &[Gate],
+) -> Result<Vec<Result<Contents, GateError>>, GateError> {
     let Some(first) = gates.first() else {
         return Ok(Vec::new());
     };

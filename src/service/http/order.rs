@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, OptionalBody, Path, Query};
+use super::order_ids::OrderIds;
 use super::page::{Page, PageQuery};
 use super::{peer, problem};
 use crate::app::{App, Outcome};
@@ -19,7 +20,6 @@ use crate::auth::Scope;
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
-use crate::import::OrderIds;
 use crate::store::OrdersOf;
 
 /// A buyer and the items to buy.

@@ -19,6 +19,7 @@ use super::extract::{AppState, Query};
 use super::page::PageQuery;
 use crate::app::{App, Oversold, Traffic};
 use crate::domain::activity::{ActivityFilter, Phase, Position};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::strategy::StrategyKind;
 
@@ -126,7 +127,7 @@ pub(super) async fn read(
     match tokio::time::timeout(READ_TIMEOUT, result).await {
         Ok(Ok(overview)) => Ok(Json(overview).into_response()),
         Ok(Err(refusal)) => Err(refusal.clone()),
-        Err(_elapsed) => Err(Refusal::BUSY),
+        Err(_elapsed) => Err(BusyCause::SlowDatabase.into()),
     }
 }
 

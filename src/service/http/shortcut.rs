@@ -16,9 +16,9 @@ use super::access::Access;
 use super::extract::Body;
 use super::metrics::RouteLatency;
 use super::order::{self, PurchaseRequest};
+use super::order_ids::OrderIds;
 use crate::app::App;
 use crate::auth::Scope;
-use crate::import::OrderIds;
 
 const ROUTE: &str = "/v1/activities/{id}/orders";
 /// The usual responses, whose series exist before the first sale.

@@ -36,8 +36,12 @@ pub(crate) fn register_strategy(strategy: StrategyKind) {
 fn series(strategy: StrategyKind, outcome: PurchaseOutcome) -> &'static Series {
     SERIES[strategy as usize][outcome.index()].get_or_init(|| {
         let labels = [("strategy", strategy.into()), ("outcome", outcome.name())];
+        let mut with_cause = labels.to_vec();
+        if let PurchaseOutcome::Busy(cause) = outcome {
+            with_cause.push(("cause", cause.name()));
+        }
         Series {
-            count: counter!(super::PURCHASES, &labels),
+            count: counter!(super::PURCHASES, &with_cause),
             duration: histogram!(super::PURCHASE_DURATION_SECONDS, &labels),
         }
     })

@@ -15,8 +15,8 @@ use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
 use super::{Decoder, Dialect, Statement, Store, Tx, Workload, json, parse, text, time};
 use crate::domain::activity::{Activity, ActivityState};
-use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
+use crate::store::{Rejection, StoreError};
 
 const ACTIVITY: Decoder<(Activity, ActivityState)> = Decoder {
     table: "activity",
@@ -43,43 +43,45 @@ pub(crate) struct Watched {
 
 impl Store {
     /// Returns the database's current time.
-    pub async fn now(&self) -> Result<Timestamp, Refusal> {
+    pub async fn now(&self) -> Result<Timestamp, StoreError> {
         let rows = self
             .rows(self.dialect.sql("SELECT {now} AS now_ms"))
             .await?;
-        Ok(time(rows.first().ok_or(Refusal::Internal)?, "now_ms")?)
+        Ok(time(rows.first().ok_or(StoreError::Internal)?, "now_ms")?)
     }
 
     /// Inserts an open activity with its stock, or returns `ActivityExists`.
-    pub async fn create_activity(&self, activity: &Activity) -> Result<(), Refusal> {
+    pub async fn create_activity(&self, activity: &Activity) -> Result<(), StoreError> {
         if let Some(name) = &activity.name {
             self.check_name_encoding(name).await?;
         }
         match self.insert_activity(activity).await {
             // A deadlock is a conflict too, so only a read shows that the id is taken.
-            Err(Refusal::Conflict) if !self.activities_by_id(&[activity.id]).await?.is_empty() => {
-                Err(Refusal::ActivityExists)
+            Err(StoreError::Conflict)
+                if !self.activities_by_id(&[activity.id]).await?.is_empty() =>
+            {
+                Err(Rejection::ActivityExists.into())
             }
             inserted => inserted,
         }
     }
 
     /// Refuses a name that a PostgreSQL database with a legacy encoding cannot store.
-    pub(crate) async fn check_name_encoding(&self, name: &str) -> Result<(), Refusal> {
+    pub(crate) async fn check_name_encoding(&self, name: &str) -> Result<(), StoreError> {
         if self.can_encode(name) {
             return Ok(());
         }
         let probe = self.dialect.sql("SELECT LENGTH(?)").bind(name.to_string());
         match self.rows(probe).await {
-            Err(Refusal::InvalidRequest { .. }) => Err(Refusal::invalid_field(
-                "/name",
+            Err(StoreError::Rejected(Rejection::Invalid { .. })) => Err(StoreError::invalid(
+                Some("name"),
                 "name has a character that the database's encoding cannot represent",
             )),
             result => result.map(drop),
         }
     }
 
-    async fn insert_activity(&self, activity: &Activity) -> Result<(), Refusal> {
+    async fn insert_activity(&self, activity: &Activity) -> Result<(), StoreError> {
         let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
@@ -128,7 +130,7 @@ impl Store {
     }
 
     /// Returns an activity's settings, with its initial stock, and its state.
-    pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), Refusal> {
+    pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), StoreError> {
         let select = self
             .dialect
             .sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
@@ -136,7 +138,7 @@ impl Store {
             .rows(select.bind(id.to_string()))
             .await?
             .pop()
-            .ok_or(Refusal::NotFound { what: "activity" })?;
+            .ok_or(Rejection::NotFound("activity"))?;
         check_reader_version(&row)?;
         self.decode(&ACTIVITY, &row)
     }
@@ -145,7 +147,7 @@ impl Store {
     pub(crate) async fn activities_by_id(
         &self,
         ids: &[Uuid],
-    ) -> Result<HashMap<Uuid, Option<Activity>>, Refusal> {
+    ) -> Result<HashMap<Uuid, Option<Activity>>, StoreError> {
         let select = format!("SELECT {COLUMNS} FROM activity WHERE id {{in_ids}}");
         let mut activities = HashMap::new();
         for row in self.rows(self.dialect.sql_with_ids(&select, ids)).await? {
@@ -156,7 +158,7 @@ impl Store {
     }
 
     /// Sets the state. Returns `false` if the activity has been closed, which is permanent.
-    pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, Refusal> {
+    pub async fn set_state(&self, id: Uuid, state: ActivityState) -> Result<bool, StoreError> {
         let update = self.dialect.sql(match state {
             ActivityState::Paused => "UPDATE activity SET state = ? WHERE id = ? AND state <> 'CLOSED'",
             ActivityState::Open | ActivityState::Closed => {
@@ -171,12 +173,12 @@ impl Store {
     }
 
     /// Returns the activities that background jobs currently maintain.
-    pub(crate) async fn watched(&self) -> Result<Vec<Watched>, Refusal> {
+    pub(crate) async fn watched(&self) -> Result<Vec<Watched>, StoreError> {
         self.watched_where("TRUE").await
     }
 
     /// Returns those of the [`Self::watched`] activities that reserve stock in Redis.
-    pub(crate) async fn watched_with_gate(&self) -> Result<Vec<Watched>, Refusal> {
+    pub(crate) async fn watched_with_gate(&self) -> Result<Vec<Watched>, StoreError> {
         let strategies: String = StrategyKind::iter()
             .filter(|kind| kind.has_gate())
             .map(|kind| format!(" OR strategy = '{kind}'"))
@@ -185,7 +187,7 @@ impl Store {
             .await
     }
 
-    async fn watched_where(&self, condition: &str) -> Result<Vec<Watched>, Refusal> {
+    async fn watched_where(&self, condition: &str) -> Result<Vec<Watched>, StoreError> {
         let select = self.dialect.sql(&format!(
             "SELECT id, key_suffix, strategy, \
              CASE WHEN state = 'CLOSED' OR closes_at <= {{now}} THEN 1 ELSE 0 END AS is_over, \
@@ -200,7 +202,7 @@ impl Store {
     }
 
     /// Returns the activities that are paused because the database has lost some of their orders.
-    pub(crate) async fn paused_for_lost_orders(&self) -> Result<Vec<Uuid>, Refusal> {
+    pub(crate) async fn paused_for_lost_orders(&self) -> Result<Vec<Uuid>, StoreError> {
         let select = "SELECT id FROM activity \
             WHERE settled_at IS NULL AND state = 'PAUSED' AND has_lost_orders = 1";
         let rows = self.rows(self.dialect.sql(select)).await?;
@@ -211,13 +213,13 @@ impl Store {
     }
 
     /// Returns whether any activity has yet to open, to end or to be settled.
-    pub(crate) async fn has_unsettled_activity(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn has_unsettled_activity(&self) -> Result<bool, StoreError> {
         let select = "SELECT id FROM activity WHERE settled_at IS NULL LIMIT 1";
         Ok(!self.rows(self.dialect.sql(select)).await?.is_empty())
     }
 
     /// Marks an ended activity as settled, which stops its jobs and starts its retention period.
-    pub(crate) async fn settled(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn settled(&self, id: Uuid) -> Result<(), StoreError> {
         // A change that moves the closing time may have committed since the caller's read.
         let update = self.dialect.sql(
             "UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL \
@@ -237,7 +239,7 @@ impl Tx {
         &mut self,
         id: Uuid,
         update: Statement,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         if self.execute(update).await? == 0 {
             return Ok(false);
         }

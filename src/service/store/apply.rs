@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::booking::BookingBatch;
-use super::error::may_have_run;
 use super::stock::StockWrite;
 use super::transaction::Commit;
 use super::{Dialect, Stock, Store, TRANSACTION_MAX, Tx};
 use crate::domain::activity::{Activity, Sku};
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
 use crate::domain::order::{Change, NewOrder, Order};
+use crate::store::StoreError;
 
 impl Store {
     /// Does what `Tx::apply` does, and commits.
@@ -23,7 +23,7 @@ impl Store {
         change: &Change<'_>,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         let Some(purchases) = as_one_request(self.dialect, self.uses_scripts(), change, write)
         else {
             let tx = self.begin().await?;
@@ -50,17 +50,17 @@ impl Store {
         }
         let statement = batch.statement(write, Commit::Auto, self.ignores_closing_time);
         if stock.asked_at.elapsed() > TRANSACTION_MAX {
-            return Err(Refusal::BUSY);
+            return Err(StoreError::TimedOut(BusyCause::SlowDatabase));
         }
         match connection
             .write_returning(self.write_kind(), statement)
             .await
         {
             Ok(rows) => batch.into_booked(&rows),
-            Err(Refusal::Conflict) => Err(write.rejected()),
+            Err(StoreError::Conflict) => Err(write.rejected()),
             // The server may have committed before the connection failed.
-            Err(refusal) if may_have_run(&refusal) => Err(Refusal::OutcomeUnknown),
-            Err(refusal) => Err(refusal),
+            Err(StoreError::MayHaveRun) => Err(StoreError::MayHaveCommitted),
+            Err(error) => Err(error),
         }
     }
 }
@@ -76,7 +76,7 @@ impl Tx {
         change: &Change<'_>,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         if let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write) {
             let batch = self.allocate(activity, purchases, stock)?;
             if self.uses_scripts {
@@ -103,7 +103,7 @@ impl Tx {
         change: &Change<'_>,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         if self.uses_scripts
             && let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write)
         {
@@ -124,7 +124,7 @@ impl Tx {
         activity: &Activity,
         purchases: &[Arc<NewOrder>],
         stock: &'a Stock,
-    ) -> Result<BookingBatch<'a>, Refusal> {
+    ) -> Result<BookingBatch<'a>, StoreError> {
         self.begun = self.begun.min(stock.asked_at);
         self.is_sale = true;
         let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
@@ -140,14 +140,14 @@ impl Tx {
         delta: i64,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let count = stock.left_of(sku) + delta;
         let is_written = match write {
             StockWrite::Conditional => self.add_stock(activity.id, sku, delta).await?,
             StockWrite::OneBucket => self.add_to_one_bucket(activity, sku, delta).await?,
             StockWrite::AllBuckets => self.add_to_all_buckets(activity.id, sku, delta).await?,
             // Buyers have taken units that this change would remove.
-            _ if count < 0 => return Err(Refusal::Conflict),
+            _ if count < 0 => return Err(StoreError::Conflict),
             StockWrite::Absolute => self.set_stock(activity.id, sku, count).await?,
             StockWrite::Fenced { nonce: Some(nonce) } => {
                 self.set_stock_claimed(activity.id, sku, count, stock.fence, nonce)

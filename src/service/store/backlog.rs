@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::settings::{QUEUE_READER_VERSION, READER_VERSION};
 use super::{Decoder, Store, parse, time};
 use crate::domain::activity::ActivityState;
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 const QUEUED: Decoder<QueuedActivity> = Decoder {
     table: "activity",
@@ -33,7 +33,7 @@ pub(crate) struct QueuedActivity {
 impl Store {
     /// Keeps processes that do not know the queue away from an activity whose stored reader
     /// version admits them. This must precede the first queued purchase.
-    pub(crate) async fn require_queue_readers(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn require_queue_readers(&self, id: Uuid) -> Result<(), StoreError> {
         let on_outdated = |head: &str| {
             let condition = format!("id = ? AND min_reader_version < {QUEUE_READER_VERSION}");
             self.dialect
@@ -54,7 +54,7 @@ impl Store {
 
     /// Lists the activities that may have a queue, from a minute before they open until they are
     /// settled.
-    pub(crate) async fn queued_activities(&self) -> Result<Vec<QueuedActivity>, Refusal> {
+    pub(crate) async fn queued_activities(&self) -> Result<Vec<QueuedActivity>, StoreError> {
         let select = self.dialect.sql(
             "SELECT id, state, closes_at, has_backlog FROM activity WHERE settled_at IS NULL \
              AND opens_at < (SELECT {now}) + 60000 AND min_reader_version BETWEEN ? AND ?",
@@ -64,7 +64,7 @@ impl Store {
     }
 
     /// Returns the last value of [`Self::record_backlog`], or `false` for a settled activity.
-    pub(crate) async fn has_backlog(&self, id: Uuid) -> Result<bool, Refusal> {
+    pub(crate) async fn has_backlog(&self, id: Uuid) -> Result<bool, StoreError> {
         let select =
             "SELECT id FROM activity WHERE id = ? AND has_backlog = 1 AND settled_at IS NULL";
         let select = self.dialect.sql(select).bind(id.to_string());
@@ -72,7 +72,11 @@ impl Store {
     }
 
     /// Records whether the activity's queue has entries, for processes that cannot reach Redis.
-    pub(crate) async fn record_backlog(&self, id: Uuid, has_backlog: bool) -> Result<(), Refusal> {
+    pub(crate) async fn record_backlog(
+        &self,
+        id: Uuid,
+        has_backlog: bool,
+    ) -> Result<(), StoreError> {
         let update = self
             .dialect
             .sql("UPDATE activity SET has_backlog = ? WHERE id = ?")

@@ -22,8 +22,8 @@ use super::ticket::Tickets;
 use super::transaction::Commit;
 use super::{Stock, TRANSACTION_MAX};
 use crate::domain::activity::{Activity, Deduct};
-use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, Transition};
+use crate::store::StoreError;
 
 /// No idle transaction timeout stops a process that pauses just before a request that commits by
 /// itself, so the server checks the age of the stock read.
@@ -47,7 +47,7 @@ impl<'a> BookingBatch<'a> {
         purchases: &[Arc<NewOrder>],
         stock: &'a Stock,
         tickets: &Tickets,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, StoreError> {
         stock.check_open()?;
         let pay_deadline = stock.now + SignedDuration::from_secs(activity.pay_window_s);
         let mut remaining = stock.clone();

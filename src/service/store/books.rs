@@ -12,8 +12,9 @@ use uuid::Uuid;
 use super::bucket::AVAILABLE;
 use super::{Decoder, Dialect, Statement, Store, json, parse, text};
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
 use crate::domain::order::Line;
+use crate::store::StoreError;
 
 /// The usual statement timeout applies up to this number of live orders.
 const SHORT_SCAN_MAX: i64 = 10_000;
@@ -65,7 +66,7 @@ pub(super) fn long_scan_permits(pool_size: u32) -> Semaphore {
 
 impl Store {
     /// Returns each SKU's balance. It is a single statement, so stock and orders are consistent.
-    pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, Refusal> {
+    pub async fn books(&self, activity: Uuid) -> Result<Vec<Book>, StoreError> {
         let scan = Scan::plan(self, activity).await?;
         let lines = scan.live_lines();
         let select = self.dialect.sql(&format!(
@@ -84,15 +85,15 @@ impl Store {
     }
 
     /// Counts the live orders. This reads only an index, and so costs far less than [`Self::books`].
-    pub(crate) async fn count_live_orders(&self, activity: Uuid) -> Result<i64, Refusal> {
+    pub(crate) async fn count_live_orders(&self, activity: Uuid) -> Result<i64, StoreError> {
         let scan = Scan::plan(self, activity).await?;
         let select = scan.select("COUNT(*)", Access::Index, "");
         let rows = scan.rows(select).await?;
-        Ok(rows.first().ok_or(Refusal::Internal)?.try_get(0)?)
+        Ok(rows.first().ok_or(StoreError::Internal)?.try_get(0)?)
     }
 
     /// Fails, and reports the row, if a live order of the activity has an unreadable cart.
-    pub(crate) async fn check_live_carts(&self, activity: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn check_live_carts(&self, activity: Uuid) -> Result<(), StoreError> {
         let scan = Scan::plan(self, activity).await?;
         let columns = "MIN(id) AS id, activity_id, cart";
         let select = scan.select(columns, scan.access, "GROUP BY activity_id, cart");
@@ -108,7 +109,7 @@ impl Store {
 }
 
 impl<'a> Scan<'a> {
-    async fn plan(store: &'a Store, activity: Uuid) -> Result<Self, Refusal> {
+    async fn plan(store: &'a Store, activity: Uuid) -> Result<Self, StoreError> {
         let dialect = store.dialect;
         let mut scan = Self {
             store,
@@ -137,7 +138,7 @@ impl<'a> Scan<'a> {
             let estimate = "SELECT CAST(COALESCE(MAX(table_rows), 0) AS SIGNED) FROM information_schema.tables \
                 WHERE table_schema = DATABASE() AND table_name = 'orders'";
             let rows = store.for_reports().rows(dialect.sql(estimate)).await?;
-            let table_rows: i64 = rows.first().ok_or(Refusal::Internal)?.try_get(0)?;
+            let table_rows: i64 = rows.first().ok_or(StoreError::Internal)?.try_get(0)?;
             if scan.exceeds(table_rows / ROWS_PER_LOOKUP).await? {
                 scan.access = Access::Table;
             }
@@ -146,7 +147,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Returns whether the activity has more than `orders` live orders, without counting further.
-    async fn exceeds(&self, orders: i64) -> Result<bool, Refusal> {
+    async fn exceeds(&self, orders: i64) -> Result<bool, StoreError> {
         let select = self.select("1", Access::Index, "LIMIT 1 OFFSET ?");
         Ok(!self.rows(select.bind(orders)).await?.is_empty())
     }
@@ -187,14 +188,14 @@ impl<'a> Scan<'a> {
     }
 
     /// Runs `select` with the timeout that suits the number of orders.
-    async fn rows(&self, select: Statement) -> Result<Vec<AnyRow>, Refusal> {
+    async fn rows(&self, select: Statement) -> Result<Vec<AnyRow>, StoreError> {
         let store = self.store;
         if self.access == Access::Short {
             return store.for_reports().rows(select).await;
         }
 
         let turn = timeout(LONG_SCAN_TIMEOUT, store.long_scans.acquire()).await;
-        let _turn = turn.map_err(|_elapsed| Refusal::BUSY)?;
+        let _turn = turn.map_err(|_elapsed| StoreError::TimedOut(BusyCause::ConnectionWait))?;
         let connection = store.pool.get().await?;
         connection
             .long_read(long_scan_settings(store.dialect), select, LONG_SCAN_TIMEOUT)
@@ -211,7 +212,7 @@ fn long_scan_settings(dialect: Dialect) -> &'static str {
     }
 }
 
-fn decode_book(row: &AnyRow) -> Result<Book, Refusal> {
+fn decode_book(row: &AnyRow) -> Result<Book, StoreError> {
     Ok(Book {
         sku: parse(row, "sku")?,
         total: row.try_get("total")?,

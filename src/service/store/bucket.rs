@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::Tx;
 use super::tag::{LOCK_STOCK, WRITE_STOCK};
 use crate::domain::activity::{Activity, Sku};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// The available stock of the `activity_sku` row `s`, with or without buckets.
 pub(super) const AVAILABLE: &str = "COALESCE((SELECT CAST(SUM(b.available) AS {bigint}) \
@@ -26,7 +26,7 @@ impl Tx {
         &mut self,
         activity: &Activity,
         buckets: i64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let mut rows = Vec::new();
         for line in &activity.skus {
             for bucket in 0..buckets {
@@ -54,7 +54,7 @@ impl Tx {
         activity: &Activity,
         sku: &Sku,
         units: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         let start = rand::random_range(0..activity.buckets.unwrap_or(1).max(1));
         // With any order other than the primary key's, InnoDB would lock every bucket to sort them.
         let select = self.dialect.sql(&format!(
@@ -91,7 +91,7 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
         units: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         let select = self.dialect.sql(&format!(
             "{LOCK_STOCK} SELECT available FROM stock_bucket WHERE {OF_SKU} \
              ORDER BY bucket FOR UPDATE"

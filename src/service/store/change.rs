@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use uuid::Uuid;
 
 use super::{Store, Tx, Workload, parse, time_or_null};
-use crate::domain::error::Refusal;
+use crate::store::{Rejection, StoreError};
 
 /// Identifies one change request.
 #[derive(Debug, Clone, Copy)]
@@ -39,7 +39,10 @@ impl NewTimes {
 impl Store {
     /// Returns how far a change has come, or `IdempotencyKeyReused` if its key belongs to a
     /// different request.
-    pub(crate) async fn change_progress(&self, key: ChangeKey) -> Result<ChangeProgress, Refusal> {
+    pub(crate) async fn change_progress(
+        &self,
+        key: ChangeKey,
+    ) -> Result<ChangeProgress, StoreError> {
         let select =
             "SELECT fingerprint, applied_at FROM activity_change WHERE activity_id = ? AND id = ?";
         let select = self
@@ -51,7 +54,7 @@ impl Store {
             return Ok(ChangeProgress::New);
         };
         if parse::<Uuid>(&row, "fingerprint")? != key.fingerprint {
-            return Err(Refusal::IdempotencyKeyReused);
+            return Err(Rejection::KeyReused.into());
         }
         Ok(time_or_null(&row, "applied_at")?
             .map_or(ChangeProgress::Started, |_| ChangeProgress::Applied))
@@ -59,7 +62,7 @@ impl Store {
 
     /// Binds the key to its request. Of concurrent requests with the same key and different bodies,
     /// only one succeeds.
-    pub(crate) async fn start_change(&self, key: ChangeKey) -> Result<(), Refusal> {
+    pub(crate) async fn start_change(&self, key: ChangeKey) -> Result<(), StoreError> {
         let insert = self
             .dialect
             .sql("INSERT INTO activity_change (activity_id, id, fingerprint) VALUES (?, ?, ?)");
@@ -72,7 +75,9 @@ impl Store {
             .execute(insert)
             .await
         {
-            Err(Refusal::Conflict) if self.change_progress(key).await? != ChangeProgress::New => {
+            Err(StoreError::Conflict)
+                if self.change_progress(key).await? != ChangeProgress::New =>
+            {
                 Ok(())
             }
             inserted => inserted.map(drop),
@@ -86,7 +91,7 @@ impl Store {
         key: ChangeKey,
         name: Option<&str>,
         times: NewTimes,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         let mut tx = self.isolated(Workload::Stock(key.activity)).begin().await?;
         let mark = "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = \
             ? AND applied_at IS NULL";
@@ -109,7 +114,7 @@ impl Store {
 }
 
 impl Tx {
-    async fn set_name(&mut self, id: Uuid, name: &str) -> Result<(), Refusal> {
+    async fn set_name(&mut self, id: Uuid, name: &str) -> Result<(), StoreError> {
         let update = self
             .dialect
             .sql("UPDATE activity SET name = ? WHERE id = ?")
@@ -119,7 +124,7 @@ impl Tx {
     }
 
     /// Returns `false` if a time that would move has passed, or the new period is empty or over.
-    async fn set_times(&mut self, id: Uuid, times: NewTimes) -> Result<bool, Refusal> {
+    async fn set_times(&mut self, id: Uuid, times: NewTimes) -> Result<bool, StoreError> {
         let opens_at = times.opens_at.map(Timestamp::as_millisecond);
         let closes_at = times.closes_at.map(Timestamp::as_millisecond);
         let is_scheduled = if opens_at.is_some() {

@@ -4,9 +4,8 @@ use std::time::Instant;
 
 use sqlx::any::AnyRow;
 
-use super::error::may_be_limit;
 use super::{Dialect, Store, WriteKind, text};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// A table whose rows become due at a stored time.
 pub(crate) struct Queue<'a> {
@@ -35,7 +34,7 @@ impl Store {
         queue: Queue<'_>,
         limit: i64,
         order: ClaimOrder,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let Queue {
             table,
             columns,
@@ -84,9 +83,7 @@ impl Store {
         loop {
             let started = Instant::now();
             match self.lease_rows(&select, &lease, limit).await {
-                Err(refusal) if limit > 1 && may_be_limit(&refusal, started.elapsed()) => {
-                    limit /= 2
-                }
+                Err(error) if limit > 1 && error.may_be_limit(started.elapsed()) => limit /= 2,
                 leased => return leased,
             }
         }
@@ -97,7 +94,7 @@ impl Store {
         select: &str,
         lease: &str,
         limit: i64,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let mut tx = self.begin().await?;
         tx.kind = WriteKind::Lease;
         let rows = tx.rows(self.dialect.sql(select).bind(limit)).await?;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use sqlx::{AnyConnection, Error, Executor};
 
 use super::text;
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on', \
     'group_replication_single_primary_mode', 'group_replication_group_name')";
@@ -40,9 +40,9 @@ impl MultiWriter {
     }
 
     /// Returns the reason why `db-advisory` cannot run on this cluster.
-    pub(crate) fn refuse_advisory_locks(self) -> Refusal {
-        Refusal::invalid_field(
-            "/strategy",
+    pub(crate) fn refuse_advisory_locks(self) -> StoreError {
+        StoreError::invalid(
+            Some("strategy"),
             format!(
                 "db-advisory would oversell on {self}, because GET_LOCK locks only one node; use \
                  db-conditional-update"

@@ -6,8 +6,8 @@ use uuid::Uuid;
 
 use super::{Decoder, Statement, Store, Tx, bind_all, parse, placeholders, time};
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
 use crate::domain::order::Correction;
+use crate::store::StoreError;
 
 pub(super) const CORRECTION: Decoder<Correction> = Decoder {
     table: "correction",
@@ -27,14 +27,14 @@ impl Store {
         &self,
         activity: Uuid,
         correction: &Correction,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         self.execute(bind(self.dialect.sql(INSERT), activity, correction))
             .await
             .map(drop)
     }
 
     /// Returns the activity's last 100 corrections, newest first.
-    pub(crate) async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, Refusal> {
+    pub(crate) async fn corrections(&self, activity: Uuid) -> Result<Vec<Correction>, StoreError> {
         let select = &format!(
             "SELECT {COLUMNS} FROM correction WHERE activity_id = ? ORDER BY created_at DESC, id \
              LIMIT 100"
@@ -49,7 +49,7 @@ impl Store {
     pub(crate) async fn corrected_to_zero(
         &self,
         activities: &[Uuid],
-    ) -> Result<Vec<Uuid>, Refusal> {
+    ) -> Result<Vec<Uuid>, StoreError> {
         if activities.is_empty() {
             return Ok(Vec::new());
         }
@@ -63,7 +63,7 @@ impl Store {
     }
 
     /// Returns the recorded corrections that have one of these ids.
-    pub async fn corrections_made(&self, ids: &[Uuid]) -> Result<Vec<Correction>, Refusal> {
+    pub async fn corrections_made(&self, ids: &[Uuid]) -> Result<Vec<Correction>, StoreError> {
         let select = format!(
             "SELECT {COLUMNS} FROM correction WHERE id IN ({})",
             placeholders(ids.len())
@@ -81,7 +81,7 @@ impl Tx {
         &mut self,
         activity: Uuid,
         correction: &Correction,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         self.execute(bind(self.dialect.sql(INSERT), activity, correction))
             .await
             .map(drop)
@@ -92,7 +92,7 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
         units: i64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let update = self
             .dialect
             .sql("UPDATE activity_sku SET total = total + ? WHERE activity_id = ? AND sku = ?");

@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use super::Store;
 use super::ticket::Tickets;
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
+use crate::store::StoreError;
 
 impl Store {
     /// Returns a handle for the batch that has these tickets.
@@ -28,7 +29,10 @@ impl Store {
     ///
     /// The holder of a distributed lock calls this as soon as it has the lock. A later deadline would waste the
     /// lock's time under overload. It would also stop a paused holder, which is the job of the activity's guard.
-    pub(crate) fn claim_tickets(&self) -> Result<(), Refusal> {
-        self.tickets.claim_all().then_some(()).ok_or(Refusal::BUSY)
+    pub(crate) fn claim_tickets(&self) -> Result<(), StoreError> {
+        self.tickets
+            .claim_all()
+            .then_some(())
+            .ok_or(StoreError::TimedOut(BusyCause::SlowDatabase))
     }
 }

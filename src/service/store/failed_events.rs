@@ -5,7 +5,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::{Store, bind_all, placeholders};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 impl Store {
     /// Schedules a retry of several events after `pause`, without counting a rejection.
@@ -14,7 +14,7 @@ impl Store {
         ids: &[Uuid],
         why: String,
         pause: Duration,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let update = self.dialect.sql(&format!(
             "UPDATE outbox SET next_at = {{now}} + ?, attempts = attempts + 1, last_error = ? \
              WHERE id IN ({})",
@@ -26,7 +26,7 @@ impl Store {
     }
 
     /// Returns whether any event has failed and will be retried.
-    pub(crate) async fn has_failed_events(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn has_failed_events(&self) -> Result<bool, StoreError> {
         // Failed events are due last, so this order finds one without reading the backlog.
         let select = "SELECT 1 FROM outbox WHERE next_at IS NOT NULL AND attempts > 0 \
                       ORDER BY next_at DESC LIMIT 1";

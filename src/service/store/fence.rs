@@ -9,7 +9,6 @@ use futures::FutureExt;
 use uuid::Uuid;
 
 use super::dialect::Repeatable;
-use super::error::UNAVAILABLE;
 use super::script::{Literal, Script};
 use super::settings::READER_VERSION;
 use super::stock::{COLUMNS, StockWrite, decode_stock};
@@ -17,7 +16,7 @@ use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
 use super::write_failures::WriteKind;
 use super::{Dialect, Fence, Statement, Stock, Store, Template};
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// The parameter is the token, or NULL if the database issues it.
 const NEW_TOKEN: &str = "COALESCE(?, fence + 1)";
@@ -93,7 +92,7 @@ impl Store {
         &self,
         rows: FencedRows<'_>,
         token: Option<i64>,
-    ) -> Result<Stock, Refusal> {
+    ) -> Result<Stock, StoreError> {
         let claim = self.dialect.sql(&format!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
              WHERE fence < {NEW_TOKEN} AND {}",
@@ -103,7 +102,7 @@ impl Store {
         let mut tx = self.begin().await?;
         tx.kind = WriteKind::FenceClaim;
         if tx.execute(rows.bind(claim.bind(token).bind(token))).await? == 0 {
-            return Err(Refusal::Conflict);
+            return Err(StoreError::Conflict);
         }
         let stock = decode_stock(&tx.rows(rows.select(self.dialect)).await?, tx.begun)?;
         tx.commit().await?;
@@ -117,7 +116,7 @@ impl Store {
         &self,
         rows: FencedRows<'_>,
         token: Option<i64>,
-    ) -> Result<StockRead, Refusal> {
+    ) -> Result<StockRead, StoreError> {
         let token = token.map_or("fence + 1".to_string(), |token| token.to_string());
         let nonce: i64 = rand::random();
         let condition = rows.literal_condition();
@@ -145,9 +144,9 @@ impl Store {
                 } else if connection.is_reusable {
                     let _closed_on_failure = connection.end("ROLLBACK").await;
                 }
-                match reply.map_err(Refusal::from) {
+                match reply.map_err(StoreError::from) {
                     // A claim sells nothing, and is safe to repeat.
-                    Err(Refusal::OutcomeUnknown) => Err(UNAVAILABLE),
+                    Err(StoreError::MayHaveCommitted) => Err(StoreError::MayHaveRun),
                     reply => reply,
                 }
             }
@@ -160,7 +159,7 @@ impl Store {
                 stock: decode_stock(&reply.rows, asked_at)?,
                 write: StockWrite::Fenced { nonce: Some(nonce) },
             }),
-            _ => Err(Refusal::Conflict),
+            _ => Err(StoreError::Conflict),
         }
     }
 
@@ -177,7 +176,7 @@ impl Store {
         &self,
         rows: FencedRows<'_>,
         token: Option<i64>,
-    ) -> Result<StockRead, Refusal> {
+    ) -> Result<StockRead, StoreError> {
         static CLAIM: Template = Template::new(|_| {
             let token = "COALESCE($2, fence + 1)";
             let is_newest = is_newest(token, "$1");
@@ -216,7 +215,7 @@ impl Store {
         });
         let (_, rows) = write.await?;
         if rows.is_empty() {
-            return Err(Refusal::Conflict);
+            return Err(StoreError::Conflict);
         }
         Ok(StockRead {
             stock: decode_stock(&rows, asked_at)?,
@@ -230,7 +229,7 @@ impl Store {
         &self,
         rows: FencedRows<'_>,
         from: i64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let raise = self.dialect.sql(&format!(
             "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
              WHERE fence_generation = ? AND {}",
@@ -240,7 +239,7 @@ impl Store {
     }
 
     /// Returns the token that is stored in the rows of one lock.
-    pub async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, Refusal> {
+    pub async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, StoreError> {
         let rows = self.rows(rows.select(self.dialect)).await?;
         Ok(decode_stock(&rows, Instant::now())?.fence)
     }

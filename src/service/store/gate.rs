@@ -11,8 +11,8 @@ use uuid::Uuid;
 
 use super::{Decoder, Store, json, parse, text, time};
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
+use crate::store::StoreError;
 
 const STOCK: Decoder<StockRow> = Decoder {
     table: "activity_sku",
@@ -46,7 +46,7 @@ impl Store {
         &self,
         activities: &[Uuid],
         holds: &[Uuid],
-    ) -> Result<BTreeMap<Uuid, GateView>, Refusal> {
+    ) -> Result<BTreeMap<Uuid, GateView>, StoreError> {
         let ids = self.dialect.json_table("item text");
         // The additions have rows of their own, because a subquery would read them once for each SKU.
         let select = self.dialect.sql(&format!(

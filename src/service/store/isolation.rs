@@ -7,7 +7,8 @@ use super::connector::CONNECTION_WAIT;
 use super::places::Workload;
 use super::pool::STATEMENT_MAX;
 use super::{Dialect, Store};
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
+use crate::store::StoreError;
 
 /// A kind of read that concurrent requests do not share, and whose connections are therefore limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +47,7 @@ impl Store {
     }
 
     /// Waits until this handle may take another connection for a read.
-    pub(super) async fn read_permit(&self) -> Result<Option<SemaphorePermit<'_>>, Refusal> {
+    pub(super) async fn read_permit(&self) -> Result<Option<SemaphorePermit<'_>>, StoreError> {
         let Some(reader) = self.reader else {
             return Ok(None);
         };
@@ -57,7 +58,9 @@ impl Store {
             }
         };
         let permit = timeout(STATEMENT_MAX, either).await;
-        Ok(permit.map_err(|_elapsed| Refusal::BUSY)?.ok())
+        Ok(permit
+            .map_err(|_elapsed| StoreError::TimedOut(BusyCause::ConnectionWait))?
+            .ok())
     }
 
     /// Returns a handle whose writes count against `workload`. Plain reads are exempt, because they
@@ -70,7 +73,7 @@ impl Store {
     }
 
     /// Waits until this handle's workload, if it has one, may take another connection for a write.
-    pub(super) async fn workload_permit(&self) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+    pub(super) async fn workload_permit(&self) -> Result<Option<OwnedSemaphorePermit>, StoreError> {
         self.pool.check_writable()?;
         let Some(workload) = self.workload else {
             return Ok(None);

@@ -13,8 +13,8 @@ use super::order::{self, ORDER};
 use super::page::{Direction, TimeList, TimePage};
 use super::{Decoder, Dialect, Store, time};
 use crate::domain::activity::{Deduct, Sku};
-use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, Order, OrderId};
+use crate::store::StoreError;
 
 /// An order, and the time at which it moved stock.
 const MOVEMENT: Decoder<(Order, Timestamp)> = Decoder {
@@ -126,7 +126,7 @@ impl Store {
         activity: Uuid,
         after: Option<LedgerPosition>,
         limit: i64,
-    ) -> Result<Vec<LedgerEntry>, Refusal> {
+    ) -> Result<Vec<LedgerEntry>, StoreError> {
         let (settings, _) = self.activity(activity).await?;
         let initial = settings
             .skus
@@ -165,7 +165,7 @@ impl Store {
 }
 
 impl PageReader<'_> {
-    async fn read_order_entries(&self) -> Result<Vec<LedgerEntry>, Refusal> {
+    async fn read_order_entries(&self) -> Result<Vec<LedgerEntry>, StoreError> {
         let read = |source, end_ms| self.read(source, &MOVEMENT, order::COLUMNS, end_ms);
 
         // If deductions fill the page, the search for releases ends with them. It would otherwise
@@ -198,7 +198,7 @@ impl PageReader<'_> {
         decoder: &Decoder<T>,
         columns: &str,
         end_ms: Option<i64>,
-    ) -> Result<Vec<T>, Refusal> {
+    ) -> Result<Vec<T>, StoreError> {
         let dialect = self.store.dialect;
         let (table, time, filter) = match (source, self.deduct) {
             (Source::BookedOrders, Deduct::OnOrder) => (

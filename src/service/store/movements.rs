@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use super::{Decoder, Dialect, Statement, Store, json};
 use crate::domain::activity::Deduct;
-use crate::domain::error::Refusal;
 use crate::domain::order::Line;
+use crate::store::StoreError;
 
 /// One statement reads this many rows, and any others of the same millisecond.
 const ROWS_MAX: i64 = 20_000;
@@ -91,7 +91,7 @@ impl Store {
         activity: Uuid,
         movements: Movements,
         period_ms: Range<i64>,
-    ) -> Result<Range<i64>, Refusal> {
+    ) -> Result<Range<i64>, StoreError> {
         let time = movements.time();
         let select = self.dialect.sql(&format!(
             "SELECT {time} {} ORDER BY {time} LIMIT 1 OFFSET {ROWS_MAX}",
@@ -110,7 +110,7 @@ impl Store {
         activity: Uuid,
         movements: Movements,
         period_ms: &Range<i64>,
-    ) -> Result<Vec<Movement>, Refusal> {
+    ) -> Result<Vec<Movement>, StoreError> {
         let (cart, condition) = match movements {
             Movements::Booked => ("cart", "state <> 'REJECTED'"),
             Movements::Closed => ("cart", "state = 'CLOSED'"),
@@ -136,7 +136,7 @@ impl Store {
         &self,
         activity: Uuid,
         period_ms: &Range<i64>,
-    ) -> Result<Vec<Movement>, Refusal> {
+    ) -> Result<Vec<Movement>, StoreError> {
         let select = self.dialect.sql(
             "SELECT created_at, became - COALESCE(was, 0) AS units FROM correction \
              WHERE activity_id = ? AND created_at >= ? AND created_at < ? \

@@ -16,8 +16,8 @@ use super::page::{Direction, TimeList, TimePage};
 use super::settings::READER_VERSION;
 use super::{Decoder, Store, json, parse, time, time_or_null};
 use crate::domain::activity::UserId;
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
+use crate::store::StoreError;
 
 const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder {
     table: "orders",
@@ -44,11 +44,11 @@ pub enum OrdersOf<'a> {
 
 impl Store {
     /// Returns the order, if it is in the database.
-    pub async fn order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+    pub async fn order(&self, id: OrderId) -> Result<Option<Order>, StoreError> {
         self.orders_by_id(&[id])
             .await?
             .pop()
-            .ok_or(Refusal::Internal)?
+            .ok_or(StoreError::Internal)?
     }
 
     /// Returns one result for each of `ids`, which must not be empty. An unreadable row fails only
@@ -56,7 +56,7 @@ impl Store {
     pub(crate) async fn orders_by_id(
         &self,
         ids: &[OrderId],
-    ) -> Result<Vec<Result<Option<Order>, Refusal>>, Refusal> {
+    ) -> Result<Vec<Result<Option<Order>, StoreError>>, StoreError> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
         let mut rows = self.rows_by_id("orders", &purchases).await?;
         let found = by_order_id(&rows);
@@ -74,7 +74,7 @@ impl Store {
     }
 
     /// Returns the readable orders among `ids`, which must not be empty, without the tombstones.
-    pub async fn booked_orders(&self, ids: &[OrderId]) -> Result<Vec<Order>, Refusal> {
+    pub async fn booked_orders(&self, ids: &[OrderId]) -> Result<Vec<Order>, StoreError> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
         let rows = self.rows_by_id("orders", &purchases).await?;
         Ok(Vec::from_iter(self.decode_readable(&ORDER, &rows)))
@@ -85,7 +85,7 @@ impl Store {
         &self,
         table: &str,
         purchases: &[impl Display],
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let select = format!("SELECT {COLUMNS} FROM {table} WHERE id {{in_ids}}");
         self.rows(self.dialect.sql_with_ids(&select, purchases))
             .await
@@ -97,7 +97,7 @@ impl Store {
         of: OrdersOf<'_>,
         before: Option<(Timestamp, Uuid)>,
         limit: i64,
-    ) -> Result<Vec<Order>, Refusal> {
+    ) -> Result<Vec<Order>, StoreError> {
         let (column, index, key) = match of {
             OrdersOf::Activity(id) => ("activity_id", "created", id.to_string()),
             OrdersOf::User(user) => ("user_id", "user", user.to_string()),
@@ -130,7 +130,7 @@ impl Store {
         &self,
         prefix: &str,
         limit: i64,
-    ) -> Result<Vec<Order>, Refusal> {
+    ) -> Result<Vec<Order>, StoreError> {
         let store = self.without_sorts();
         let mut orders = Vec::new();
         for table in TABLES {
@@ -153,7 +153,7 @@ impl Store {
         &self,
         skipped: &[Uuid],
         limit: i64,
-    ) -> Result<Vec<Order>, Refusal> {
+    ) -> Result<Vec<Order>, StoreError> {
         let skipped: String = skipped.iter().map(|id| format!(", '{id}'")).collect();
         let filter = &format!(
             "activity_id NOT IN (''{skipped}) AND {READER_VERSION} >= \
@@ -181,7 +181,7 @@ impl Store {
         activity: Uuid,
         since: (Timestamp, Uuid),
         limit: i64,
-    ) -> Result<Vec<(Timestamp, Uuid, UserId)>, Refusal> {
+    ) -> Result<Vec<(Timestamp, Uuid, UserId)>, StoreError> {
         let page = page_after(activity.to_string(), since, limit);
         let mut buyers = Vec::new();
         for table in TABLES {

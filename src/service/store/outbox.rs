@@ -13,8 +13,8 @@ use uuid::Uuid;
 use super::claim::{ClaimOrder, Queue};
 use super::event::{EventIds, EventRow};
 use super::{Decoder, Store, Template, Tx, bind_all, parse, placeholders, text, to_json};
-use crate::domain::error::Refusal;
 use crate::domain::order::Order;
+use crate::store::{Rejection, StoreError};
 
 const EVENT: Decoder<ClaimedEvent> = Decoder {
     table: "outbox",
@@ -86,7 +86,7 @@ impl Store {
         limit: i64,
         order: ClaimOrder,
         lease: Duration,
-    ) -> Result<EventClaim, Refusal> {
+    ) -> Result<EventClaim, StoreError> {
         let queue = Queue {
             table: "outbox",
             columns: "id, order_id, payload, attempts, refusals",
@@ -132,7 +132,7 @@ impl Store {
 
     /// For each of these events that is still in the outbox, returns the time at which it may have
     /// been delivered.
-    async fn recheck_times(&self, ids: &[Uuid]) -> Result<BTreeMap<Uuid, i64>, Refusal> {
+    async fn recheck_times(&self, ids: &[Uuid]) -> Result<BTreeMap<Uuid, i64>, StoreError> {
         if ids.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -157,7 +157,7 @@ impl Store {
     }
 
     /// Deletes delivered events.
-    pub(crate) async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), Refusal> {
+    pub(crate) async fn events_delivered(&self, ids: &[Uuid]) -> Result<(), StoreError> {
         if !ids.is_empty() {
             let delete = "DELETE FROM outbox WHERE id {in_ids}";
             self.execute(self.dialect.sql_with_ids(delete, ids)).await?;
@@ -173,20 +173,20 @@ impl Store {
         why: String,
         pause: Duration,
         is_refused: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let update = self.dialect.sql(&format!(
             "UPDATE outbox SET next_at = CASE WHEN refusals + ? >= {REJECTIONS_MAX} THEN NULL \
              ELSE {{now}} + ? END, attempts = attempts + 1, refusals = refusals + ?, last_error \
              = ? WHERE id = ?"
         ));
-        let refusal = i64::from(is_refused);
+        let error = i64::from(is_refused);
         let pause_ms = i64::try_from(pause.as_millis()).unwrap_or(i64::MAX);
-        let update = update.bind(refusal).bind(pause_ms).bind(refusal).bind(why);
+        let update = update.bind(error).bind(pause_ms).bind(error).bind(why);
         self.execute(update.bind(id.to_string())).await.map(drop)
     }
 
     /// Returns the numbers of pending events and of dead letters, each capped at 100,000.
-    pub(crate) async fn count_events(&self) -> Result<(i64, i64), Refusal> {
+    pub(crate) async fn count_events(&self) -> Result<(i64, i64), StoreError> {
         let count = |which| {
             format!(
                 "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT \
@@ -199,7 +199,7 @@ impl Store {
             count("NULL")
         );
         let rows = self.rows(self.dialect.sql(&select)).await?;
-        let row = rows.first().ok_or(Refusal::Internal)?;
+        let row = rows.first().ok_or(StoreError::Internal)?;
         Ok((row.try_get("waiting")?, row.try_get("dead")?))
     }
 
@@ -208,7 +208,7 @@ impl Store {
         &self,
         after: Option<Uuid>,
         limit: i64,
-    ) -> Result<Vec<DeadLetter>, Refusal> {
+    ) -> Result<Vec<DeadLetter>, StoreError> {
         let index = if self.dialect.is_mysql_family() {
             "outbox_next"
         } else {
@@ -228,18 +228,18 @@ impl Store {
 
     /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is
     /// not a dead letter.
-    pub(crate) async fn replay_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn replay_dead_letter(&self, id: Uuid) -> Result<(), StoreError> {
         self.resolve_dead_letter(id, Resolution::Replay).await
     }
 
     /// Deletes a dead letter, so that the later events of its order are sent without it. Returns
     /// `NotFound` if `id` is not a dead letter.
-    pub(crate) async fn discard_dead_letter(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn discard_dead_letter(&self, id: Uuid) -> Result<(), StoreError> {
         self.resolve_dead_letter(id, Resolution::Discard).await
     }
 
     /// Queues all dead letters again, in one transaction per batch, and returns their number.
-    pub(crate) async fn replay_dead_letters(&self) -> Result<u64, Refusal> {
+    pub(crate) async fn replay_dead_letters(&self) -> Result<u64, StoreError> {
         let select = "SELECT id, order_id, payload FROM outbox WHERE next_at IS NULL LIMIT ?";
         let mut total = 0;
         loop {
@@ -254,22 +254,24 @@ impl Store {
         }
     }
 
-    async fn resolve_dead_letter(&self, id: Uuid, resolution: Resolution) -> Result<(), Refusal> {
+    async fn resolve_dead_letter(
+        &self,
+        id: Uuid,
+        resolution: Resolution,
+    ) -> Result<(), StoreError> {
         let select = "SELECT id, order_id, payload FROM outbox WHERE id = ? AND next_at IS NULL";
         let letters = self
             .rows(self.dialect.sql(select).bind(id.to_string()))
             .await?;
         match self.resolve(&letters, resolution).await? {
-            0 => Err(Refusal::NotFound {
-                what: "dead letter",
-            }),
+            0 => Err(Rejection::NotFound("dead letter").into()),
             _ => Ok(()),
         }
     }
 
     /// Resolves those of the rows that are still dead letters, makes the events that wait for them
     /// due, and returns how many it resolved.
-    async fn resolve(&self, letters: &[AnyRow], resolution: Resolution) -> Result<u64, Refusal> {
+    async fn resolve(&self, letters: &[AnyRow], resolution: Resolution) -> Result<u64, StoreError> {
         if letters.is_empty() {
             return Ok(0);
         }
@@ -309,7 +311,7 @@ impl Tx {
         &mut self,
         orders: &[&Order],
         at: Option<Timestamp>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         if orders.is_empty() {
             return Ok(());
         }

@@ -6,7 +6,7 @@
 use sqlx::Row;
 
 use super::{Decoder, Dialect, Store, text};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// A list that is ordered by time and id.
 ///
@@ -56,7 +56,7 @@ impl Store {
         decoder: &Decoder<T>,
         list: &TimeList<'_>,
         page: &TimePage,
-    ) -> Result<Vec<T>, Refusal> {
+    ) -> Result<Vec<T>, StoreError> {
         let select = list.page_query(self.dialect);
         let end_ms = page.end_ms.unwrap_or(match list.direction {
             Direction::OldestFirst => i64::MAX,

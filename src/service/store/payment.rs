@@ -12,8 +12,8 @@ use uuid::Uuid;
 use super::settings::check_reader_version;
 use super::{Decoder, Dialect, Store, Template, Tx, Workload, order, parse, text, time, to_json};
 use crate::domain::activity::Deduct;
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, Payment, Transition};
+use crate::store::{Rejection, StoreError};
 
 const REFUND: Decoder<Refund> = Decoder {
     table: "payment",
@@ -46,7 +46,7 @@ pub(crate) struct Refund {
 }
 
 /// The outcome of a payment, and its order afterwards.
-pub(crate) type Paid = Result<(PaymentOutcome, Order), Refusal>;
+pub(crate) type Paid = Result<(PaymentOutcome, Order), StoreError>;
 
 /// A payment with the order that it is for.
 #[derive(Debug, Clone)]
@@ -83,7 +83,7 @@ struct PaymentRow<'a> {
 /// Decides payments in sequence, so that each sees the effect of those before it.
 struct PaymentBatch<'a> {
     deduct: Deduct,
-    orders: HashMap<OrderId, Result<Order, Refusal>>,
+    orders: HashMap<OrderId, Result<Order, StoreError>>,
     recorded: HashMap<Uuid, Recorded>,
     new_payments: Vec<PaymentRow<'a>>,
     newly_paid: Vec<Order>,
@@ -115,14 +115,14 @@ impl<'a> PaymentBatch<'a> {
         let order = self
             .orders
             .get_mut(&request.order)
-            .ok_or(Refusal::OrderNotFound)?;
+            .ok_or(Rejection::OrderNotFound)?;
         let order = order.as_mut().map_err(|unreadable| unreadable.clone())?;
         let purchase = order.id.purchase;
 
         if let Some(recorded) = self.recorded.get(&request.id) {
             if recorded.purchase != purchase {
-                return Err(Refusal::invalid_field(
-                    "/provider_txn",
+                return Err(StoreError::invalid(
+                    Some("provider_txn"),
                     "provider_txn: this transaction has paid another order",
                 ));
             }
@@ -132,7 +132,7 @@ impl<'a> PaymentBatch<'a> {
         let outcome = if order.status == Transition::Pay.source() {
             // A payment may bypass the strategy's critical section only if it moves no stock.
             if Transition::Pay.stock_effect(1, self.deduct) != 0 {
-                return Err(Refusal::Conflict);
+                return Err(StoreError::Conflict);
             }
             order.status = Transition::Pay.target();
             self.newly_paid.push(order.clone());
@@ -155,12 +155,12 @@ impl Store {
         &self,
         id: OrderId,
         payment: &Payment,
-    ) -> Result<(PaymentOutcome, Order), Refusal> {
+    ) -> Result<(PaymentOutcome, Order), StoreError> {
         let payments = [OrderPayment::new(id, payment)];
         let mut results = self
             .pay_all(id.activity, &payments, LockedOrders::Wait)
             .await?;
-        results.pop().ok_or(Refusal::Internal)?
+        results.pop().ok_or(StoreError::Internal)?
     }
 
     /// Records payments for orders of `activity` in one transaction, and returns a result for each.
@@ -169,11 +169,11 @@ impl Store {
         activity: Uuid,
         payments: &[OrderPayment],
         locked: LockedOrders,
-    ) -> Result<Vec<Paid>, Refusal> {
+    ) -> Result<Vec<Paid>, StoreError> {
         let mut tx = self.isolated(Workload::Payment(activity)).begin().await?;
         let rows = tx.lock_orders_to_pay(payments, locked).await?;
         let Some(first) = rows.first() else {
-            return Ok(vec![Err(Refusal::OrderNotFound); payments.len()]);
+            return Ok(vec![Err(Rejection::OrderNotFound.into()); payments.len()]);
         };
         let now = time(first, "now_ms")?;
 
@@ -208,7 +208,7 @@ impl Store {
         &self,
         after: Option<Uuid>,
         limit: i64,
-    ) -> Result<Vec<Refund>, Refusal> {
+    ) -> Result<Vec<Refund>, StoreError> {
         let rest = match self.dialect {
             // With an equality, the primary key would have the requested order too.
             Dialect::Postgres => {
@@ -229,14 +229,14 @@ impl Store {
     }
 
     /// Records that a refund has been made. Repeating this has no effect.
-    pub(crate) async fn refund_done(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn refund_done(&self, id: Uuid) -> Result<(), StoreError> {
         let update =
             "UPDATE payment SET outcome = 'REFUNDED' WHERE id = ? AND outcome <> 'APPLIED'";
         match self
             .execute(self.dialect.sql(update).bind(id.to_string()))
             .await?
         {
-            0 => Err(Refusal::NotFound { what: "refund" }),
+            0 => Err(Rejection::NotFound("refund").into()),
             _ => Ok(()),
         }
     }
@@ -247,7 +247,7 @@ impl Tx {
         &mut self,
         payments: &[OrderPayment],
         locked: LockedOrders,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let mut lock = self.dialect.for_update("orders");
         if locked == LockedOrders::Skip && self.dialect != Dialect::Sqlite {
             lock.push_str(" SKIP LOCKED");
@@ -276,7 +276,7 @@ impl Tx {
     async fn recorded_payments(
         &mut self,
         payments: &[OrderPayment],
-    ) -> Result<HashMap<Uuid, Recorded>, Refusal> {
+    ) -> Result<HashMap<Uuid, Recorded>, StoreError> {
         let select = "SELECT id, order_id, outcome FROM payment WHERE id {in_ids}";
         let ids: Vec<Uuid> = payments.iter().map(|payment| payment.id).collect();
 
@@ -291,7 +291,7 @@ impl Tx {
         Ok(recorded)
     }
 
-    async fn mark_paid(&mut self, orders: &[Order], now: Timestamp) -> Result<(), Refusal> {
+    async fn mark_paid(&mut self, orders: &[Order], now: Timestamp) -> Result<(), StoreError> {
         if orders.is_empty() {
             return Ok(());
         }
@@ -309,7 +309,7 @@ impl Tx {
         activity: Uuid,
         mut rows: Vec<PaymentRow<'_>>,
         now: Timestamp,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         static INSERT: Template = Template::new(|dialect| {
             const NAMES: &str = "id, order_id, provider, provider_txn, outcome";
             const TYPES: &str =

@@ -13,7 +13,8 @@ use uuid::Uuid;
 
 use super::connector::CONNECTION_WAIT;
 use crate::bulkhead::Bulkhead;
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
+use crate::store::StoreError;
 
 /// A kind of work for one activity. Each has one reserved connection, so payments continue while
 /// the stock is locked.
@@ -50,11 +51,13 @@ pub(crate) enum Place {
 }
 
 /// Waits for a permit, and returns `Busy` if none is free within [`CONNECTION_WAIT`].
-pub(super) async fn acquire(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Refusal> {
+pub(super) async fn acquire(
+    semaphore: &Arc<Semaphore>,
+) -> Result<OwnedSemaphorePermit, StoreError> {
     let permit = timeout(CONNECTION_WAIT, Arc::clone(semaphore).acquire_owned()).await;
     permit
-        .map_err(|_elapsed| Refusal::BUSY)?
-        .map_err(|_closed| Refusal::Internal)
+        .map_err(|_elapsed| StoreError::TimedOut(BusyCause::ConnectionWait))?
+        .map_err(|_closed| StoreError::Internal)
 }
 
 impl Places {
@@ -93,7 +96,7 @@ impl Places {
     }
 
     /// Takes the place of this handle's turn, or else waits for a free one.
-    pub(crate) async fn take(&self) -> Result<Place, Refusal> {
+    pub(crate) async fn take(&self) -> Result<Place, StoreError> {
         let Some(turn) = &self.turn else {
             return acquire(&self.free).await.map(Place::FromPool);
         };
@@ -109,15 +112,15 @@ impl Places {
         &self,
         workload: Workload,
         wait: Duration,
-    ) -> Result<OwnedSemaphorePermit, Refusal> {
+    ) -> Result<OwnedSemaphorePermit, StoreError> {
         if let Some(permit) = self.writers.try_acquire(|| workload) {
             return Ok(permit);
         }
         self.give_way().await;
         timeout(wait, self.writers.acquire(workload))
             .await
-            .map_err(|_elapsed| Refusal::BUSY)?
-            .map_err(|_closed| Refusal::Internal)
+            .map_err(|_elapsed| StoreError::TimedOut(BusyCause::ConnectionWait))?
+            .map_err(|_closed| StoreError::Internal)
     }
 
     async fn give_way(&self) {

@@ -20,9 +20,9 @@ pub(super) use self::connection::Connection;
 pub use self::connection::STATEMENT_MAX;
 use super::connector::{CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within};
 use super::dialect::Dialect;
-use super::error::unavailable;
+use super::error::unreachable;
 use super::places::{Place, Places};
-use crate::domain::error::Refusal;
+use crate::store::{Outage, StoreError};
 
 /// Idle connections are closed after this time, before a firewall or the server drops them.
 const IDLE_MAX: Duration = Duration::from_secs(180);
@@ -104,7 +104,7 @@ impl Pool {
 
     /// Returns a connection whose server has been checked for the confirmed orders. If the server refuses
     /// a new one because of its limit, this waits for one that is in use.
-    pub(super) async fn get(&self) -> Result<Connection, Refusal> {
+    pub(super) async fn get(&self) -> Result<Connection, StoreError> {
         let started = Instant::now();
         loop {
             let place = self.places.take().await?;
@@ -133,12 +133,14 @@ impl Pool {
     /// out to be closed, it runs again on a new one.
     pub(super) async fn get_after<T>(
         &self,
-        first: impl for<'a> Fn(&'a mut Connection) -> BoxFuture<'a, Result<T, Refusal>>,
-    ) -> Result<(Connection, T), Refusal> {
+        first: impl for<'a> Fn(&'a mut Connection) -> BoxFuture<'a, Result<T, StoreError>>,
+    ) -> Result<(Connection, T), StoreError> {
         let mut connection = self.get().await?;
         let started = Instant::now();
         match first(&mut connection).await {
-            Err(Refusal::Unavailable { .. }) if started.elapsed() < CLOSED_DETECTION => {
+            Err(StoreError::MayHaveRun | StoreError::Unavailable(_))
+                if started.elapsed() < CLOSED_DETECTION =>
+            {
                 drop(connection);
                 let mut connection = Box::pin(self.get()).await?;
                 let output = first(&mut connection).await?;
@@ -149,7 +151,7 @@ impl Pool {
     }
 
     /// Closes expired connections and queries the server, without queueing behind requests.
-    pub(super) async fn ping(&self, dialect: Dialect) -> Result<(), Refusal> {
+    pub(super) async fn ping(&self, dialect: Dialect) -> Result<(), StoreError> {
         let idle_max = match dialect {
             Dialect::Mysql => MYSQL_IDLE_MAX,
             Dialect::Sqlite | Dialect::Postgres | Dialect::Mariadb => IDLE_MAX,
@@ -179,11 +181,9 @@ impl Pool {
 
     /// Fails while commits wait for a replica. The server keeps the session of such a commit even
     /// after its client has left, so each further write would leak one.
-    pub(super) fn check_writable(&self) -> Result<(), Refusal> {
+    pub(super) fn check_writable(&self) -> Result<(), StoreError> {
         if self.are_commits_blocked.load(Ordering::Relaxed) {
-            return Err(Refusal::Unavailable {
-                server: "the database's synchronous replica",
-            });
+            return Err(StoreError::Unavailable(Outage::SynchronousReplica));
         }
         Ok(())
     }
@@ -220,8 +220,8 @@ impl Pool {
         &self,
         session: Result<Session, sqlx::Error>,
         place: Place,
-    ) -> Result<Connection, Refusal> {
-        let session = session.map_err(|error| unavailable(&error))?;
+    ) -> Result<Connection, StoreError> {
+        let session = session.map_err(|error| unreachable(&error))?;
         Ok(Connection::new(self, session, place))
     }
 }

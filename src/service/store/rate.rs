@@ -7,7 +7,7 @@ use sqlx::Row;
 use uuid::Uuid;
 
 use super::{Decoder, Store, bind_all, parse, placeholders};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// The query visits every order in the window, so the window is short.
 const WINDOW_MS: i64 = 2000;
@@ -28,7 +28,7 @@ impl Store {
         &self,
         activities: &[Uuid],
         now: Timestamp,
-    ) -> Result<BTreeMap<Uuid, f64>, Refusal> {
+    ) -> Result<BTreeMap<Uuid, f64>, StoreError> {
         if activities.is_empty() {
             return Ok(BTreeMap::new());
         }

@@ -8,7 +8,7 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::{Decoder, Dialect, Store, Tx, json, parse, to_json};
-use crate::domain::error::Refusal;
+use crate::store::{Rejection, StoreError};
 use crate::tally::Tally;
 
 /// A record remembers this many of the processes that wrote last.
@@ -120,9 +120,9 @@ impl RecordUpdate {
 
 impl Store {
     /// Returns the activity's record, or `None` if only earlier releases have served it.
-    pub(crate) async fn record(&self, activity: Uuid) -> Result<Option<Record>, Refusal> {
+    pub(crate) async fn record(&self, activity: Uuid) -> Result<Option<Record>, StoreError> {
         let rows = self.select_records(&[activity]).await?;
-        let row = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
+        let row = rows.first().ok_or(Rejection::NotFound("activity"))?;
         let (_, stored) = self.decode(&RECORD, row)?;
         Ok(stored.map(|stored| stored.record))
     }
@@ -131,7 +131,7 @@ impl Store {
     pub(crate) async fn records_to_update(
         &self,
         activities: &[Uuid],
-    ) -> Result<HashMap<Uuid, StoredRecord>, Refusal> {
+    ) -> Result<HashMap<Uuid, StoredRecord>, StoreError> {
         let rows = self.select_records(activities).await?;
         let mut records = HashMap::new();
         for (activity, stored) in self.decode_readable(&RECORD, &rows) {
@@ -145,7 +145,7 @@ impl Store {
     }
 
     /// Returns `Conflict` if any row has changed since it was read. The others may be written.
-    pub(crate) async fn update_records(&self, updates: &[RecordUpdate]) -> Result<(), Refusal> {
+    pub(crate) async fn update_records(&self, updates: &[RecordUpdate]) -> Result<(), StoreError> {
         if updates.is_empty() {
             return Ok(());
         }
@@ -165,19 +165,19 @@ impl Store {
         };
         let update = self.dialect.sql(&update).bind(to_json(&updates));
         if self.execute(update).await? < updates.len() as u64 {
-            return Err(Refusal::Conflict);
+            return Err(StoreError::Conflict);
         }
         Ok(())
     }
 
-    async fn select_records(&self, activities: &[Uuid]) -> Result<Vec<AnyRow>, Refusal> {
+    async fn select_records(&self, activities: &[Uuid]) -> Result<Vec<AnyRow>, StoreError> {
         let select = "SELECT id, id AS activity_id, version, record, {now} AS now_ms FROM activity \
             LEFT JOIN activity_result ON activity_id = id WHERE id {in_ids}";
         self.rows(self.dialect.sql_with_ids(select, activities))
             .await
     }
 
-    async fn begin_late_record(&self, activity: Uuid) -> Result<StoredRecord, Refusal> {
+    async fn begin_late_record(&self, activity: Uuid) -> Result<StoredRecord, StoreError> {
         let record = Record {
             has_gap: true,
             ..Record::default()
@@ -194,7 +194,7 @@ impl Store {
 
 impl Tx {
     /// Gives a new activity its empty record.
-    pub(super) async fn begin_record(&mut self, activity: Uuid) -> Result<(), Refusal> {
+    pub(super) async fn begin_record(&mut self, activity: Uuid) -> Result<(), StoreError> {
         // The retention of an earlier release leaves this row behind, and the id may be used again.
         let delete = "DELETE FROM activity_result WHERE activity_id = ?";
         self.execute(self.dialect.sql(delete).bind(activity.to_string()))

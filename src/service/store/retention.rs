@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::settings::READER_VERSION;
 use super::{Statement, Store, parse, text};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// The most rows that one statement deletes, which keeps its locks short.
 const DELETE_MAX: i64 = 1000;
@@ -24,7 +24,7 @@ const LARGE_TABLES: [(&str, &str); 6] = [
 
 impl Store {
     /// Deletes one batch of undelivered events older than `age`. Returns whether more may remain.
-    pub(crate) async fn purge_events(&self, age: Duration) -> Result<bool, Refusal> {
+    pub(crate) async fn purge_events(&self, age: Duration) -> Result<bool, StoreError> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let old = self
             .dialect
@@ -42,7 +42,7 @@ impl Store {
 
     /// Returns some of the activities that were settled more than `age` ago, and have no unpaid order,
     /// due refund or dead letter.
-    pub(crate) async fn purgeable(&self, age: Duration) -> Result<Vec<Uuid>, Refusal> {
+    pub(crate) async fn purgeable(&self, age: Duration) -> Result<Vec<Uuid>, StoreError> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let ended = self.dialect.sql(
             "SELECT id FROM activity WHERE settled_at < {now} - ? AND min_reader_version <= ? \
@@ -62,7 +62,7 @@ impl Store {
 
     /// Deletes a batch from the first large table that has rows of the activity, or else the
     /// activity itself.
-    pub(crate) async fn purge_batch(&self, id: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn purge_batch(&self, id: Uuid) -> Result<(), StoreError> {
         for (table, key) in LARGE_TABLES {
             let select = format!("SELECT {key} AS id FROM {table} WHERE activity_id = ? LIMIT ?");
             let select = self
@@ -107,7 +107,7 @@ impl Store {
 
     /// Returns the column `id` of the rows to delete. It is a statement of its own, because MariaDB would
     /// scan the whole table for a DELETE with a subquery.
-    async fn keys(&self, select: Statement) -> Result<Vec<String>, Refusal> {
+    async fn keys(&self, select: Statement) -> Result<Vec<String>, StoreError> {
         let rows = self.rows(select).await?;
         let keys = rows.iter().map(|row| text(row, "id"));
         Ok(keys.collect::<Result<_, _>>()?)

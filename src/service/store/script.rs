@@ -9,9 +9,8 @@ use std::fmt::{self, Display, Write};
 use flashlock_lock::database::is_one_of;
 use sqlx::any::AnyRow;
 
-use super::error::{may_have_run, of_commit};
 use super::tag::COMMIT;
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 const DUPLICATE_KEY: &[&str] = &["1062"];
 const OUT_OF_RANGE: &[&str] = &["1690"];
@@ -56,7 +55,7 @@ pub(super) enum Stop {
     /// The insert before [`Script::expect_duplicates`] met a duplicate key. Only that statement was
     /// undone, and no later one has run.
     Duplicate,
-    Error(Refusal),
+    Error(StoreError),
 }
 
 /// Text as an SQL literal. If it has anything but letters, digits and `PLAIN_PUNCTUATION`, it is
@@ -126,39 +125,39 @@ impl Script {
             Role::MayDuplicate => is_one_of(error, DUPLICATE_KEY).then_some(Stop::Duplicate),
             Role::Assertion => is_one_of(error, OUT_OF_RANGE).then_some(Stop::Assertion),
             Role::Release => {
-                is_one_of(error, NO_SUCH_SAVEPOINT).then_some(Refusal::Conflict.into())
+                is_one_of(error, NO_SUCH_SAVEPOINT).then_some(StoreError::Conflict.into())
             }
             Role::Plain | Role::Commit => None,
         }
     }
 
-    /// Returns what `refusal` after `completed` statements means for the whole script.
-    pub(super) fn outcome(&self, completed: usize, refusal: Refusal) -> Refusal {
+    /// Returns what `error` after `completed` statements means for the whole script.
+    pub(super) fn outcome(&self, completed: usize, error: StoreError) -> StoreError {
         let Some(commit) = self.roles.iter().position(|role| *role == Role::Commit) else {
-            return refusal;
+            return error;
         };
         // A failed connection may have lost the results of further statements.
-        if completed > commit || may_have_run(&refusal) {
-            Refusal::OutcomeUnknown
+        if completed > commit || error == StoreError::MayHaveRun {
+            StoreError::MayHaveCommitted
         } else if completed == commit {
-            of_commit(refusal)
+            error.of_commit()
         } else {
-            refusal
+            error
         }
     }
 }
 
-impl From<Refusal> for Stop {
-    fn from(refusal: Refusal) -> Self {
-        Self::Error(refusal)
+impl From<StoreError> for Stop {
+    fn from(error: StoreError) -> Self {
+        Self::Error(error)
     }
 }
 
-impl From<Stop> for Refusal {
+impl From<Stop> for StoreError {
     fn from(stop: Stop) -> Self {
         match stop {
             Stop::Assertion | Stop::Duplicate => Self::Conflict,
-            Stop::Error(refusal) => refusal,
+            Stop::Error(error) => error,
         }
     }
 }

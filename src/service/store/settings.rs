@@ -14,8 +14,8 @@ use crate::domain::activity::{
     Activity, Booking, Deduct, GateKind, Guard, LockScope, LockTerms, Rate, RateLimits, Sku,
     SkuStock, is_default,
 };
-use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
+use crate::store::{Outage, StoreError};
 
 /// The newest stored format that this binary understands. The schema and each activity record the
 /// lowest reader version that may use them.
@@ -173,11 +173,9 @@ fn reader_version_of(strategy: StrategyKind) -> i64 {
 
 /// Refuses an activity that needs a newer binary. The error is retryable, because a retry may reach
 /// an upgraded process.
-pub(super) fn check_reader_version(row: &AnyRow) -> Result<(), Refusal> {
+pub(super) fn check_reader_version(row: &AnyRow) -> Result<(), StoreError> {
     if row.try_get::<i64, _>("min_reader_version")? > READER_VERSION {
-        return Err(Refusal::Unavailable {
-            server: "the newer flashlock version that this activity needs",
-        });
+        return Err(StoreError::Unavailable(Outage::NewerVersion));
     }
     Ok(())
 }

@@ -13,9 +13,10 @@ use super::settings::check_reader_version;
 use super::tag::{LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
 use super::{Decoder, Dialect, Store, Template, Tx, bind_all, parse, placeholders, time};
 use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
 use crate::domain::order::{Line, Transition};
 use crate::metric;
+use crate::store::{Rejection, StoreError};
 use crate::tally::count_rejected_write;
 
 pub(super) const COLUMNS: &str = "state, opens_at, closes_at, min_reader_version, {now} AS now_ms, sku, \
@@ -43,12 +44,12 @@ pub enum StockWrite {
 
 impl StockWrite {
     /// Records that the write's condition failed, and returns the error for it.
-    pub(super) fn rejected(self) -> Refusal {
+    pub(super) fn rejected(self) -> StoreError {
         if let Self::Fenced { .. } = self {
             metrics::counter!(metric::FENCE_REFUSALS).increment(1);
             count_rejected_write();
         }
-        Refusal::Conflict
+        StoreError::Conflict
     }
 }
 
@@ -104,15 +105,15 @@ impl Stock {
         }
     }
 
-    /// Returns the refusal for a purchase unless the activity is open.
-    pub(crate) fn check_open(&self) -> Result<(), Refusal> {
+    /// Fails unless the activity is open.
+    pub(crate) fn check_open(&self) -> Result<(), Rejection> {
         match Phase::at(self.now, self.state, self.opens_at..self.closes_at) {
-            Phase::Scheduled => Err(Refusal::ActivityNotOpen {
+            Phase::Scheduled => Err(Rejection::NotOpen {
                 opens_at: self.opens_at,
             }),
             Phase::Open => Ok(()),
-            Phase::Paused => Err(Refusal::ActivityPaused),
-            Phase::Ended | Phase::Closed => Err(Refusal::ActivityEnded {
+            Phase::Paused => Err(Rejection::Paused),
+            Phase::Ended | Phase::Closed => Err(Rejection::Ended {
                 closes_at: self.closes_at,
             }),
         }
@@ -121,7 +122,7 @@ impl Stock {
 
 impl Store {
     /// Reads the stock without locking it.
-    pub async fn stock(&self, activity: Uuid) -> Result<Stock, Refusal> {
+    pub async fn stock(&self, activity: Uuid) -> Result<Stock, StoreError> {
         let asked_at = Instant::now();
         let select = READ.sql(self.dialect).bind(activity.to_string());
         let mut stock = decode_stock(&self.rows(select).await?, asked_at)?;
@@ -135,7 +136,7 @@ impl Store {
     pub(crate) async fn stock_counts(
         &self,
         activities: &[Uuid],
-    ) -> Result<BTreeMap<Uuid, BTreeMap<Sku, Units>>, Refusal> {
+    ) -> Result<BTreeMap<Uuid, BTreeMap<Sku, Units>>, StoreError> {
         let mut counts: BTreeMap<Uuid, BTreeMap<Sku, Units>> = BTreeMap::new();
         if activities.is_empty() {
             return Ok(counts);
@@ -188,21 +189,21 @@ impl Store {
 
 impl Tx {
     /// Reads the stock, and locks its rows until the transaction ends.
-    pub(crate) async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
+    pub(crate) async fn stock_for_update(&mut self, activity: Uuid) -> Result<Stock, StoreError> {
         let select = LOCK.sql(self.dialect).bind(activity.to_string());
         decode_stock(&self.rows(select).await?, self.begun)
     }
 
     /// Reads the latest committed stock.
-    pub async fn stock(&mut self, activity: Uuid) -> Result<Stock, Refusal> {
+    pub async fn stock(&mut self, activity: Uuid) -> Result<Stock, StoreError> {
         let select = READ.sql(self.dialect).bind(activity.to_string());
         decode_stock(&self.rows(select).await?, self.begun)
     }
 
     /// Takes the activity's advisory lock until the transaction ends.
-    pub(crate) async fn advisory_lock(&mut self, activity: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn advisory_lock(&mut self, activity: Uuid) -> Result<(), StoreError> {
         match self.dialect {
-            Dialect::Sqlite => Err(Refusal::invalid("SQLite has no advisory locks")),
+            Dialect::Sqlite => Err(StoreError::invalid(None, "SQLite has no advisory locks")),
             Dialect::Postgres => {
                 let number = activity.as_u64_pair().1.cast_signed();
                 let lock = self.dialect.sql("SELECT pg_advisory_xact_lock(?) IS NULL");
@@ -222,7 +223,7 @@ impl Tx {
                     .transpose()?
                 {
                     Some(1_i64) => Ok(()),
-                    Some(_) | None => Err(Refusal::BUSY),
+                    Some(_) | None => Err(StoreError::TimedOut(BusyCause::LockWait)),
                 }
             }
         }
@@ -233,7 +234,7 @@ impl Tx {
         &mut self,
         activity: Uuid,
         sku: &Sku,
-    ) -> Result<(i64, i64), Refusal> {
+    ) -> Result<(i64, i64), StoreError> {
         let select = &format!(
             "{READ_VERSION} SELECT available, version FROM activity_sku \
              WHERE activity_id = ? AND sku = ?"
@@ -244,7 +245,7 @@ impl Tx {
             .bind(activity.to_string())
             .bind(sku.to_string());
         let rows = self.rows(select).await?;
-        let row = rows.first().ok_or(Refusal::Internal)?;
+        let row = rows.first().ok_or(StoreError::Internal)?;
         Ok((row.try_get("available")?, row.try_get("version")?))
     }
 
@@ -254,7 +255,7 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
         units: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         self.write_stock(
             "available + ?",
             units,
@@ -273,7 +274,7 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
         units: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         self.write_stock("?", units, "1 = 1", &[], activity, sku)
             .await
     }
@@ -286,7 +287,7 @@ impl Tx {
         sku: &Sku,
         units: i64,
         fence: Fence,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         let fence = [fence.generation, fence.token];
         self.write_stock(
             "?",
@@ -307,7 +308,7 @@ impl Tx {
         units: i64,
         fence: Fence,
         nonce: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         let condition = "fence_generation = ? AND fence = ? AND fence_nonce = ?";
         let claim = [fence.generation, fence.token, nonce];
         self.write_stock("?", units, condition, &claim, activity, sku)
@@ -321,7 +322,7 @@ impl Tx {
         sku: &Sku,
         units: i64,
         version: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         self.write_stock("?", units, "version = ?", &[version], activity, sku)
             .await
     }
@@ -347,7 +348,7 @@ impl Tx {
         operands: &[i64],
         activity: Uuid,
         sku: &Sku,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, StoreError> {
         let sells = self.still_sells();
         let update = self.dialect.sql(&format!(
             "{WRITE_STOCK} UPDATE activity_sku SET available = {available}, version = version + 1 \
@@ -374,8 +375,8 @@ fn select_stock(tag: &str, lock: &str) -> String {
     )
 }
 
-pub(super) fn decode_stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, Refusal> {
-    let first = rows.first().ok_or(Refusal::NotFound { what: "activity" })?;
+pub(super) fn decode_stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, StoreError> {
+    let first = rows.first().ok_or(Rejection::NotFound("activity"))?;
     // Every critical section reads the stock, so this also stops a process that has cached the
     // settings.
     check_reader_version(first)?;

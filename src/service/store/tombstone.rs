@@ -11,8 +11,8 @@ use uuid::Uuid;
 
 use super::order::{COLUMNS, ORDER};
 use super::{Store, Tx, text, to_json};
-use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, Transition};
+use crate::store::StoreError;
 
 /// The number of the newest tombstones that are compared with `orders`.
 const COMPARED_MAX: i64 = 500;
@@ -22,10 +22,10 @@ impl Store {
     pub(crate) async fn insert_tombstone(
         &self,
         purchase: &NewOrder,
-        reason: &Refusal,
-    ) -> Result<(), Refusal> {
+        reason: &str,
+    ) -> Result<(), StoreError> {
         let order = Order {
-            reason: Some(reason.name().to_string()),
+            reason: Some(reason.to_string()),
             ..purchase.into_order(Transition::Reject.target(), self.now().await?)
         };
 
@@ -34,13 +34,13 @@ impl Store {
         match tx.insert_events(&[&order], None).await {
             Ok(()) => {}
             // The outbox may be the table that has refused the booking.
-            Err(Refusal::Conflict | Refusal::Internal) => {
+            Err(StoreError::Conflict | StoreError::Internal) => {
                 tracing::error!(order = %order.id, "the outbox refuses the event of a rejected order");
                 drop(tx);
                 tx = self.begin().await?;
                 tx.insert_tombstone(&order).await?;
             }
-            Err(refusal) => return Err(refusal),
+            Err(error) => return Err(error),
         }
         // Adding zero increments the version, which tells pre-checks that there are new orders.
         for line in &order.lines {
@@ -50,7 +50,7 @@ impl Store {
     }
 
     /// Returns the tombstones of those purchases that have one.
-    pub(crate) async fn tombstones(&self, purchases: &[Uuid]) -> Result<Vec<Order>, Refusal> {
+    pub(crate) async fn tombstones(&self, purchases: &[Uuid]) -> Result<Vec<Order>, StoreError> {
         if purchases.is_empty() {
             return Ok(Vec::new());
         }
@@ -59,7 +59,7 @@ impl Store {
     }
 
     /// Returns the rows of `orders` that also have a tombstone.
-    pub(crate) async fn orders_with_tombstones(&self) -> Result<Vec<Order>, Refusal> {
+    pub(crate) async fn orders_with_tombstones(&self) -> Result<Vec<Order>, StoreError> {
         let newest = "SELECT id FROM order_tombstone ORDER BY created_at DESC LIMIT ?";
         let rows = self
             .rows(self.dialect.sql(newest).bind(COMPARED_MAX))
@@ -76,7 +76,7 @@ impl Store {
     }
 
     /// Deletes the tombstone of a purchase that has a row in `orders`.
-    pub(crate) async fn delete_tombstone(&self, purchase: Uuid) -> Result<(), Refusal> {
+    pub(crate) async fn delete_tombstone(&self, purchase: Uuid) -> Result<(), StoreError> {
         let delete = self.dialect.sql("DELETE FROM order_tombstone WHERE id = ?");
         self.execute(delete.bind(purchase.to_string()))
             .await
@@ -85,7 +85,7 @@ impl Store {
 }
 
 impl Tx {
-    async fn insert_tombstone(&mut self, order: &Order) -> Result<(), Refusal> {
+    async fn insert_tombstone(&mut self, order: &Order) -> Result<(), StoreError> {
         let insert = self
             .dialect
             .sql(&format!(

@@ -17,17 +17,16 @@ use sqlx::any::AnyRow;
 use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
-use super::Store;
 use super::cluster::MultiWriter;
 use super::dialect::{Dialect, Statement};
-use super::error::{of_commit, of_sqlite_commit};
-use super::places;
 use super::pool::Connection;
 use super::script::{Reply, Script, Stop};
 use super::tag::COMMIT;
 use super::ticket::Tickets;
 use super::write_failures::WriteKind;
-use crate::domain::error::Refusal;
+use super::{Store, places};
+use crate::domain::busy::BusyCause;
+use crate::store::StoreError;
 
 /// A transaction that has taken longer is rolled back. This bounds how far back a scan for new
 /// orders has to reach.
@@ -73,7 +72,7 @@ pub(super) enum Commit {
 
 impl Store {
     /// Starts a write transaction, or returns `Busy` if no connection becomes free in time.
-    pub async fn begin(&self) -> Result<Tx, Refusal> {
+    pub async fn begin(&self) -> Result<Tx, StoreError> {
         let begun = Instant::now();
         let (permit, begin) = match self.dialect {
             Dialect::Sqlite => (
@@ -99,7 +98,7 @@ impl Store {
 
     /// Does what [`Self::begin`] does, but leaves `BEGIN` to a [script](Tx::script), which must be the
     /// transaction's first request.
-    pub(super) async fn begin_with_script(&self) -> Result<Tx, Refusal> {
+    pub(super) async fn begin_with_script(&self) -> Result<Tx, StoreError> {
         let begun = Instant::now();
         let permit = self.workload_permit().await?;
         let mut tx = self.transaction(begun, self.pool.get().await?, permit);
@@ -142,15 +141,15 @@ impl Store {
 
 impl Tx {
     /// Commits. Returns `OutcomeUnknown` if the server may have committed despite an error.
-    pub async fn commit(mut self) -> Result<(), Refusal> {
+    pub async fn commit(mut self) -> Result<(), StoreError> {
         if self.scripted_orders.is_some() {
             let script = self.script();
             return Ok(self.run_script(script, &[], Commit::Auto).await?);
         }
         self.check_age()?;
         let classify = match self.dialect {
-            Dialect::Sqlite => of_sqlite_commit,
-            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => of_commit,
+            Dialect::Sqlite => StoreError::of_sqlite_commit,
+            Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => StoreError::of_commit,
         };
         self.start_request()?.end(COMMIT).await.map_err(classify)?;
         self.end().await;
@@ -203,13 +202,13 @@ impl Tx {
         Ok(())
     }
 
-    pub(super) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, Refusal> {
+    pub(super) async fn rows(&mut self, statement: Statement) -> Result<Vec<AnyRow>, StoreError> {
         let rows = self.start_request()?.rows(statement).await?;
         self.is_in_doubt = false;
         Ok(rows)
     }
 
-    pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
+    pub(super) async fn execute(&mut self, statement: Statement) -> Result<u64, StoreError> {
         let changed = self.start_request()?.execute(statement).await?;
         self.is_in_doubt = false;
         self.has_changes |= changed > 0;
@@ -218,18 +217,18 @@ impl Tx {
 
     /// Returns the connection, unless the state of the transaction on the server is in doubt. An
     /// error can undo one statement or the whole transaction, so no request may follow it.
-    fn start_request(&mut self) -> Result<&mut Connection, Refusal> {
+    fn start_request(&mut self) -> Result<&mut Connection, StoreError> {
         if self.is_begin_pending || std::mem::replace(&mut self.is_in_doubt, true) {
-            return Err(Refusal::Internal);
+            return Err(StoreError::Internal);
         }
-        let connection = self.connection.as_mut().ok_or(Refusal::Internal)?;
+        let connection = self.connection.as_mut().ok_or(StoreError::Internal)?;
         connection.write = Some(self.kind);
         Ok(connection)
     }
 
-    fn check_age(&self) -> Result<(), Refusal> {
+    fn check_age(&self) -> Result<(), StoreError> {
         if self.begun.elapsed() > TRANSACTION_MAX {
-            return Err(Refusal::BUSY);
+            return Err(StoreError::TimedOut(BusyCause::SlowDatabase));
         }
         Ok(())
     }
@@ -262,7 +261,7 @@ fn push_verified_commit(script: &mut Script, orders: &[Uuid]) {
 }
 
 /// Checks the count that [`push_verified_commit`] has requested.
-fn check_committed(reply: &Reply, orders: &[Uuid]) -> Result<(), Refusal> {
+fn check_committed(reply: &Reply, orders: &[Uuid]) -> Result<(), StoreError> {
     let count = reply.rows.last().map(|row| row.try_get("committed"));
     let committed: i64 = count.and_then(Result::ok).unwrap_or(0);
     if committed != orders.len() as i64 {
@@ -271,7 +270,7 @@ fn check_committed(reply: &Reply, orders: &[Uuid]) -> Result<(), Refusal> {
             sent = orders.len(),
             "orders are missing after COMMIT"
         );
-        return Err(Refusal::OutcomeUnknown);
+        return Err(StoreError::MayHaveCommitted);
     }
     Ok(())
 }

@@ -14,11 +14,11 @@ use super::{
     Dialect, Statement, Stock, Store, Template, Tx, bind_all, parse, placeholders, time, to_json,
 };
 use crate::domain::activity::{Activity, Deduct, Sku, UserId};
-use crate::domain::error::Refusal;
 use crate::domain::order::{
     Change, Correction, CorrectionKind, NewOrder, Order, OrderState, REFUND_REASON, RefundedUnits,
     Transition,
 };
+use crate::store::StoreError;
 
 /// The orders that a transaction has written, and the resulting change to the stock.
 #[derive(Debug)]
@@ -61,13 +61,13 @@ impl Store {
     pub async fn reject(
         &self,
         activity: Uuid,
-        refused: &[(&NewOrder, &Refusal)],
-    ) -> Result<(), Refusal> {
+        refused: &[(&NewOrder, &str)],
+    ) -> Result<(), StoreError> {
         // The time is read first, because waiting for a second connection could deadlock the pool.
         let now = self.now().await?;
         let orders = refused.iter().map(|(new, reason)| {
             Some(Order {
-                reason: Some(reason.name().to_string()),
+                reason: Some(reason.to_string()),
                 ..new.into_order(Transition::Reject.target(), now)
             })
         });
@@ -91,7 +91,7 @@ impl Tx {
         activity: &Activity,
         change: &Change<'_>,
         stock: &Stock,
-    ) -> Result<Written, Refusal> {
+    ) -> Result<Written, StoreError> {
         // Orders carry the time of the stock read, so the transaction's deadline counts from then.
         self.begun = self.begun.min(stock.asked_at);
         match change {
@@ -126,7 +126,7 @@ impl Tx {
         &mut self,
         transition: Transition,
         orders: Vec<Option<Order>>,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         let inserted = self
             .insert_orders(&in_insertion_order(&orders), transition.target())
             .await?;
@@ -140,7 +140,7 @@ impl Tx {
         &mut self,
         activity: Uuid,
         corrections: &[Correction],
-    ) -> Result<Written, Refusal> {
+    ) -> Result<Written, StoreError> {
         let mut units = BTreeMap::new();
         for correction in corrections {
             if correction.total_effect() != 0 {
@@ -162,7 +162,7 @@ impl Tx {
         order: &Order,
         units: RefundedUnits,
         stock: &Stock,
-    ) -> Result<Written, Refusal> {
+    ) -> Result<Written, StoreError> {
         let closed = self
             .close(from_ref(order), Transition::Refund, REFUND_REASON)
             .await?;
@@ -209,7 +209,7 @@ impl Tx {
         &mut self,
         orders: &[&Order],
         state: OrderState,
-    ) -> Result<HashSet<Uuid>, Refusal> {
+    ) -> Result<HashSet<Uuid>, StoreError> {
         static INSERT: Template = Template::new(insert_orders_sql);
 
         let rows: Vec<_> = orders.iter().copied().map(OrderRow::from).collect();
@@ -240,7 +240,7 @@ impl Tx {
         Ok(ids.into_iter().collect())
     }
 
-    async fn ids(&mut self, statement: Statement) -> Result<Vec<Uuid>, Refusal> {
+    async fn ids(&mut self, statement: Statement) -> Result<Vec<Uuid>, StoreError> {
         let rows = self.rows(statement).await?;
         rows.iter().map(|row| Ok(parse(row, "id")?)).collect()
     }
@@ -251,7 +251,7 @@ impl Tx {
         orders: &[Order],
         transition: Transition,
         reason: &str,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         let source = transition.source();
         let ids: Vec<&Uuid> = orders.iter().map(|order| &order.id.purchase).collect();
         let select = self.dialect.sql(&format!(
@@ -282,7 +282,7 @@ impl Tx {
         orders: &[Order],
         reason: &str,
         now: Timestamp,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         if orders.is_empty() {
             return Ok(());
         }

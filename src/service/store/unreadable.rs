@@ -9,7 +9,7 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::{Statement, Store, parse, text};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// A report expires when its row has not failed again for this long.
 const REPORT_TTL: Duration = Duration::from_secs(60);
@@ -80,10 +80,10 @@ impl Store {
     }
 
     /// Decodes a row that the caller cannot do without, and reports it on failure.
-    pub(super) fn decode<T>(&self, decoder: &Decoder<T>, row: &AnyRow) -> Result<T, Refusal> {
+    pub(super) fn decode<T>(&self, decoder: &Decoder<T>, row: &AnyRow) -> Result<T, StoreError> {
         (decoder.decode)(row).map_err(|cause| {
             self.unreadable.add(decoder.table, row, &cause);
-            Refusal::Internal
+            StoreError::Internal
         })
     }
 
@@ -103,7 +103,7 @@ impl Store {
         decoder: &Decoder<T>,
         limit: i64,
         select: impl Fn(Option<&AnyRow>) -> Result<Statement, sqlx::Error>,
-    ) -> Result<Vec<T>, Refusal> {
+    ) -> Result<Vec<T>, StoreError> {
         let size = usize::try_from(limit).unwrap_or_default();
         let mut page = Vec::new();
         let mut last_row = None;
@@ -127,7 +127,7 @@ impl Store {
         select: &str,
         after: &str,
         limit: i64,
-    ) -> Result<Vec<T>, Refusal> {
+    ) -> Result<Vec<T>, StoreError> {
         self.read_page(decoder, limit, |last_row| {
             let after = last_row.map_or(Ok(after.to_string()), |row| text(row, "id"))?;
             Ok(self.dialect.sql(select).bind(after))

@@ -8,8 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::Store;
-use super::error::{STORAGE, WRITE_ACCESS, of_response};
-use crate::domain::error::Refusal;
+use super::error::of_response;
+use crate::store::{Outage, StoreError};
 
 const FAILURES_MIN: u64 = 3;
 /// This leaves time for a smaller batch or a new primary to succeed.
@@ -73,12 +73,10 @@ impl WriteFailures {
         }
     }
 
-    fn record_failure(&self, kind: WriteKind, refusal: &Refusal, message: &str, now: Instant) {
-        let is_server_wide = match refusal {
-            Refusal::Unavailable {
-                server: WRITE_ACCESS | STORAGE,
-            } => true,
-            Refusal::Internal => false,
+    fn record_failure(&self, kind: WriteKind, error: &StoreError, message: &str, now: Instant) {
+        let is_server_wide = match error {
+            StoreError::Unavailable(Outage::WriteAccess | Outage::Storage) => true,
+            StoreError::Internal => false,
             _ => return,
         };
 
@@ -131,19 +129,20 @@ impl WriteFailures {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::domain::busy::BusyCause;
 
-    fn after_failures(count: u64, kind: WriteKind, refusal: &Refusal) -> (WriteFailures, Instant) {
+    fn after_failures(count: u64, kind: WriteKind, error: &StoreError) -> (WriteFailures, Instant) {
         let failures = WriteFailures::default();
         let start = Instant::now();
         for _ in 0..count {
-            failures.record_failure(kind, refusal, "no", start);
+            failures.record_failure(kind, error, "no", start);
         }
         (failures, start)
     }
 
     #[test]
     fn only_repeated_and_lasting_failures_raise_the_alarm() {
-        let (failures, start) = after_failures(3, WriteKind::Purchase, &Refusal::Internal);
+        let (failures, start) = after_failures(3, WriteKind::Purchase, &StoreError::Internal);
         assert_eq!(failures.alarm(start), None);
         assert_eq!(
             failures.alarm(start + ALARM_AFTER).unwrap(),
@@ -151,31 +150,31 @@ mod tests {
         );
         assert_eq!(failures.alarm(start + FORGET_AFTER), None);
 
-        for (count, refusal) in [
-            (2, Refusal::Internal),
-            (9, Refusal::Conflict),
-            (9, Refusal::BUSY),
+        for (count, error) in [
+            (2, StoreError::Internal),
+            (9, StoreError::Conflict),
+            (9, StoreError::TimedOut(BusyCause::LockWait)),
         ] {
-            let (failures, start) = after_failures(count, WriteKind::Purchase, &refusal);
-            assert_eq!(failures.alarm(start + ALARM_AFTER), None, "{refusal:?}");
+            let (failures, start) = after_failures(count, WriteKind::Purchase, &error);
+            assert_eq!(failures.alarm(start + ALARM_AFTER), None, "{error:?}");
         }
     }
 
     #[test]
     fn only_a_write_that_disproves_the_cause_clears_the_alarm() {
         use WriteKind::{Lease, Payment, Purchase};
-        let full = Refusal::Unavailable { server: STORAGE };
+        let full = StoreError::Unavailable(Outage::Storage);
 
-        for (refusal, success, is_cleared) in [
-            (&Refusal::Internal, Payment, true),
-            (&Refusal::Internal, Purchase, false),
+        for (error, success, is_cleared) in [
+            (&StoreError::Internal, Payment, true),
+            (&StoreError::Internal, Purchase, false),
             (&full, Purchase, true),
             (&full, Lease, false),
         ] {
-            let (failures, start) = after_failures(3, Payment, refusal);
+            let (failures, start) = after_failures(3, Payment, error);
             failures.record_success(success);
             let alarm = failures.alarm(start + ALARM_AFTER);
-            assert_eq!(alarm.is_none(), is_cleared, "{refusal:?} {success:?}");
+            assert_eq!(alarm.is_none(), is_cleared, "{error:?} {success:?}");
         }
     }
 }

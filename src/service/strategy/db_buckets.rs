@@ -9,9 +9,8 @@ use uuid::Uuid;
 
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::store::{Stock, StockWrite, Store};
+use crate::store::{Stock, StockWrite, Store, StoreError};
 use crate::tally::count_conflict;
 
 /// Summing the buckets is costly, so attempts on one bucket reuse a sum for this long. Their write
@@ -39,7 +38,7 @@ impl Strategy for Buckets {
                 .await
             {
                 // That bucket was too small, but all of them together may be enough.
-                Err(Refusal::Conflict) => count_conflict(),
+                Err(StoreError::Conflict) => count_conflict(),
                 applied => return applied,
             }
         }
@@ -54,7 +53,7 @@ impl Strategy for Buckets {
 }
 
 impl Buckets {
-    async fn recent_stock(&self, store: &Store, activity: Uuid) -> Result<Stock, Refusal> {
+    async fn recent_stock(&self, store: &Store, activity: Uuid) -> Result<Stock, StoreError> {
         let last_read = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(mut last) = last_read().clone()
             && last.activity == activity

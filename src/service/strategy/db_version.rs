@@ -7,9 +7,8 @@ use async_trait::async_trait;
 
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 use crate::tally::count_conflict;
 
 /// With random backoff, this is enough for a few dozen concurrent transactions.
@@ -32,7 +31,7 @@ impl Strategy for Version {
             for attempt in 1.. {
                 let (left, version) = tx.stock_version(activity.id, sku).await?;
                 if left + delta < 0 || attempt == ATTEMPTS_MAX {
-                    return Err(Refusal::Conflict);
+                    return Err(StoreError::Conflict);
                 }
                 if tx
                     .set_stock_at(activity.id, sku, left + delta, version)

@@ -20,10 +20,9 @@ use tokio::time::{sleep, timeout_at};
 
 use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard, LockScope, LockTerms};
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
 use crate::metric;
-use crate::store::{FencedRows, StockRead, StockWrite, Store};
+use crate::store::{FencedRows, StockRead, StockWrite, Store, StoreError};
 use crate::tally::{count_rejected_write, time_lock_hold, time_lock_wait};
 
 /// The pause before the database is queried again about an unconfirmed commit.
@@ -40,12 +39,12 @@ pub struct Locked<L>(pub L);
 #[async_trait]
 pub trait Lock: Debug + Send + Sync {
     /// Acquires the activity's lock, or returns `Busy` if others hold it for the whole wait.
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal>;
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError>;
 }
 
 #[async_trait]
 impl Lock for Arc<dyn Lock> {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError> {
         self.as_ref().acquire(activity).await
     }
 }
@@ -110,7 +109,11 @@ fn with_limited_wait<'a>(activity: &'a Activity, store: &Store) -> Cow<'a, Activ
     activity
 }
 
-async fn read(store: &Store, activity: &Activity, lock: &dyn Held) -> Result<StockRead, Refusal> {
+async fn read(
+    store: &Store,
+    activity: &Activity,
+    lock: &dyn Held,
+) -> Result<StockRead, StoreError> {
     store.claim_tickets()?;
     match activity.guard.unwrap_or_default() {
         Guard::Fence => fence_and_read(store, FencedRows::all(activity.id), lock).await,
@@ -140,7 +143,7 @@ async fn write(
     // This is the last chance to notice an expired lease. A pause after it defeats the lease guard.
     check_lease(lock)?;
     let committed = tx.commit().await;
-    if matches!(committed, Err(Refusal::OutcomeUnknown)) {
+    if matches!(committed, Err(StoreError::MayHaveCommitted)) {
         outlast_commit(store, activity, change, lock).await;
     }
     committed.map(|()| orders)
@@ -162,10 +165,10 @@ async fn outlast_commit(store: &Store, activity: &Activity, change: &Change<'_>,
     }
 }
 
-fn check_lease(lock: &dyn Held) -> Result<(), Refusal> {
+fn check_lease(lock: &dyn Held) -> Result<(), StoreError> {
     if !lock.is_held() {
         count_rejected_write();
-        return Err(Refusal::Conflict);
+        return Err(StoreError::Conflict);
     }
     Ok(())
 }
@@ -176,11 +179,11 @@ async fn fence_and_read(
     store: &Store,
     rows: FencedRows<'_>,
     lock: &dyn Held,
-) -> Result<StockRead, Refusal> {
+) -> Result<StockRead, StoreError> {
     let token = lock.token();
     match store.claim(rows, token).await {
         // A valid lease with a stale token means that the lock server has lost its counter.
-        Err(Refusal::Conflict) if lock.is_held() => {
+        Err(StoreError::Conflict) if lock.is_held() => {
             let fence = store.fence(rows).await?;
             store.raise_generation(rows, fence.generation).await?;
             counter!(metric::FENCE_GENERATIONS).increment(1);
@@ -188,9 +191,9 @@ async fn fence_and_read(
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
             store.claim(rows, token).await
         }
-        Err(Refusal::Conflict) => {
+        Err(StoreError::Conflict) => {
             count_rejected_write();
-            Err(Refusal::Conflict)
+            Err(StoreError::Conflict)
         }
         result => result,
     }

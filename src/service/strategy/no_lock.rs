@@ -9,7 +9,7 @@ use async_trait::async_trait;
 
 use super::locked::{Held, Lock};
 use crate::domain::activity::{Activity, Guard};
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// Caps the measured duration, so that a disk stall of seconds does not cause a backoff of minutes.
 const SECTION_MAX_MS: u128 = 100;
@@ -35,7 +35,7 @@ struct Contender {
 
 #[async_trait]
 impl Lock for NoLock {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError> {
         let contenders = self.0.contenders.fetch_add(1, Ordering::Relaxed) + 1;
         let mut contender = Contender {
             contention: Arc::clone(&self.0),

@@ -13,7 +13,8 @@ use rslock::Lock as Taken;
 use self::managers::{Managers, RESPONSE_TIMEOUT};
 use super::locked::{Held, Lock};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
+use crate::store::StoreError;
 
 /// The longest random delay between two attempts.
 const RETRY: Duration = Duration::from_millis(5);
@@ -36,7 +37,7 @@ impl Rslock {
 
 #[async_trait]
 impl Lock for Rslock {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError> {
         let settings = activity.lock.unwrap_or_default();
         let name = format!("flashlock:rslock:{}", activity.key_name());
         let started = Instant::now();
@@ -58,7 +59,7 @@ impl Lock for Rslock {
                 }));
             }
             if started.elapsed() >= settings.wait() {
-                return Err(Refusal::BUSY);
+                return Err(StoreError::TimedOut(BusyCause::LockWait));
             }
             tokio::time::sleep(RETRY.mul_f64(rand::random())).await;
         }

@@ -83,7 +83,7 @@ impl Servers {
         }
         match self.database.multi_writer() {
             Some(cluster) if strategy == StrategyKind::DbAdvisory => {
-                Err(cluster.refuse_advisory_locks())
+                Err(cluster.refuse_advisory_locks().into())
             }
             Some(_) | None => Ok(()),
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use uuid::Uuid;
 
-use super::{Applied, Servers};
+use super::Servers;
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
@@ -28,7 +28,7 @@ pub trait Substitute: Debug + Send + Sync {
         servers: &Servers,
         activity: &Activity,
         order: &Arc<NewOrder>,
-    ) -> Applied;
+    ) -> Result<Option<Order>, Refusal>;
 
     /// Is called at least once before a cancellation is confirmed.
     async fn cancelled(&self, _servers: &Servers, _order: &Order) -> Result<(), Refusal> {

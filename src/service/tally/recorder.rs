@@ -31,11 +31,14 @@ impl Recorder {
         };
         self.update(|tally| {
             tally.add_responses(outcome.name().into(), response);
+            if let PurchaseOutcome::Busy(cause) = outcome {
+                *tally.busy_causes.entry(cause.name().into()).or_default() += 1;
+            }
             match outcome {
                 PurchaseOutcome::Booked | PurchaseOutcome::Accepted => {
                     tally.winner_latency_us.record(microseconds(latency));
                 }
-                PurchaseOutcome::Refused { .. } => {
+                PurchaseOutcome::Busy(_) | PurchaseOutcome::Refused { .. } => {
                     tally.loser_latency_us.record(microseconds(latency));
                     tally.refusals.add(now_ms, 1);
                 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flashlock_service::domain::activity::Activity;
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{NewOrder, Order};
 use tokio::sync::oneshot;
@@ -83,7 +84,9 @@ impl Batches {
             });
 
         let received = match timeout(QUEUE_WAIT, &mut result).await {
-            Err(_late) if self.withdraw(&product, order) => return Err(Refusal::BUSY),
+            Err(_late) if self.withdraw(&product, order) => {
+                return Err(Refusal::from(BusyCause::QueueWait));
+            }
             Err(_late) => timeout(BATCH_WAIT, result).await,
             received => received,
         };
@@ -117,7 +120,7 @@ impl Batches {
                 .decide(&activity, &mut batch)
                 .await
                 .err()
-                .unwrap_or(Refusal::BUSY);
+                .unwrap_or(Refusal::from(BusyCause::Conflicts));
             answer(&mut batch, |_| Some(Err(refusal.clone())));
         }
     }

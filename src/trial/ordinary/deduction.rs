@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flashlock_lock::{LockName, LockOptions};
 use flashlock_service::domain::activity::sku_lock_id;
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::strategy::StrategyKind;
 use tokio::time::{Instant, sleep};
@@ -78,7 +79,7 @@ impl Purchase<'_> {
             }
             tx.finish(Outcome::SoldOut).await?;
         }
-        Err(Refusal::BUSY)
+        Err(Refusal::from(BusyCause::Conflicts))
     }
 
     /// Each bucket needs a new transaction. Under REPEATABLE READ, an update keeps its lock even on
@@ -117,7 +118,10 @@ impl Purchase<'_> {
             ..LockOptions::default()
         };
         let client = self.servers.lock(StrategyKind::RedisSetNx)?.with(options);
-        let lock = client.acquire(&name).await.map_err(|_busy| Refusal::BUSY)?;
+        let lock = client
+            .acquire(&name)
+            .await
+            .map_err(|_busy| BusyCause::LockWait)?;
 
         let booked = self.under_lock().await;
         let _expires_otherwise = lock.release().await;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use flashlock_lab::adapter::protocol::{Acquired, Done, Operation};
 use flashlock_lab::adapter::{Adapter, AdapterError, Launch, Pending, Problem};
 use flashlock_platform::clock::now;
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::locked::journal::LockJournal;
 use flashlock_service::strategy::locked::record::Step;
@@ -134,7 +135,10 @@ impl LibraryLock {
     ) -> Booked {
         let deadline = Instant::now() + wait;
         let permit = timeout_at(deadline, self.permits.acquire()).await;
-        let _permit = permit.ok().and_then(Result::ok).ok_or(Refusal::BUSY)?;
+        let _permit = permit
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(BusyCause::LockWait)?;
         let owner = self.idle_owners().pop_front().ok_or(Refusal::Internal)?;
 
         let wait = deadline.saturating_duration_since(Instant::now());
@@ -166,7 +170,7 @@ impl LibraryLock {
             self.handle(&error);
             UNAVAILABLE
         })?;
-        let Grant { hold, token } = grant.ok_or(Refusal::BUSY)?;
+        let Grant { hold, token } = grant.ok_or(BusyCause::LockWait)?;
         let valid_until = now().saturating_add(self.adapter.lease.as_nanos() as u64);
         record(Step::Granted { token, valid_until });
 

@@ -7,6 +7,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::store::Dialect;
 use sqlx::{AnyConnection, Connection};
@@ -133,7 +134,10 @@ impl Pool {
 /// Takes a permit, or fails with [`Refusal::Busy`] after [`QUEUE_WAIT`].
 pub(super) async fn wait_for(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Refusal> {
     let permit = timeout(QUEUE_WAIT, permits.acquire()).await;
-    permit.ok().and_then(Result::ok).ok_or(Refusal::BUSY)
+    permit
+        .ok()
+        .and_then(Result::ok)
+        .ok_or(Refusal::from(BusyCause::QueueWait))
 }
 
 pub(super) async fn in_time<T>(request: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {

@@ -3,8 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::domain::error::Refusal;
-use crate::store::may_be_limit;
+use crate::store::{Rejection, StoreError};
 
 struct Part<T> {
     items: Vec<T>,
@@ -26,9 +25,9 @@ enum Remedy {
 pub(in crate::app) async fn run_in_parts<T, R, F>(
     batch: Vec<T>,
     attempt: impl Fn(&[T]) -> F,
-    mut finish: impl FnMut(Vec<T>, Result<R, Refusal>),
+    mut finish: impl FnMut(Vec<T>, Result<R, StoreError>),
 ) where
-    F: Future<Output = Result<R, Refusal>>,
+    F: Future<Output = Result<R, StoreError>>,
 {
     let mut pending = vec![Part {
         items: batch,
@@ -36,20 +35,20 @@ pub(in crate::app) async fn run_in_parts<T, R, F>(
     }];
     while let Some(mut part) = pending.pop() {
         let started = Instant::now();
-        let refusal = match attempt(&part.items).await {
+        let error = match attempt(&part.items).await {
             Ok(result) => {
                 finish(part.items, Ok(result));
                 continue;
             }
-            Err(refusal) => refusal,
+            Err(error) => error,
         };
-        part.may_be_applied |= matches!(refusal, Refusal::OutcomeUnknown);
+        part.may_be_applied |= matches!(error, StoreError::MayHaveCommitted);
 
         let mut fail = |part: Part<T>| match part.may_be_applied {
-            true => finish(part.items, Err(Refusal::OutcomeUnknown)),
-            false => finish(part.items, Err(refusal.clone())),
+            true => finish(part.items, Err(StoreError::MayHaveCommitted)),
+            false => finish(part.items, Err(error.clone())),
         };
-        match remedy(&refusal, part.items.len(), started.elapsed()) {
+        match remedy(&error, part.items.len(), started.elapsed()) {
             Remedy::Split => {
                 let second_half = Part {
                     items: part.items.split_off(part.items.len() / 2),
@@ -63,13 +62,15 @@ pub(in crate::app) async fn run_in_parts<T, R, F>(
     }
 }
 
-fn remedy(refusal: &Refusal, items: usize, took: Duration) -> Remedy {
-    match refusal {
-        _ if items > 1 && may_be_limit(refusal, took) => Remedy::Split,
-        Refusal::Internal | Refusal::InvalidRequest { .. } if items > 1 => Remedy::Split,
-        Refusal::Unavailable { .. } => Remedy::FailAll,
+fn remedy(error: &StoreError, items: usize, took: Duration) -> Remedy {
+    match error {
+        _ if items > 1 && error.may_be_limit(took) => Remedy::Split,
+        StoreError::Internal | StoreError::Rejected(Rejection::Invalid { .. }) if items > 1 => {
+            Remedy::Split
+        }
+        StoreError::Unavailable(_) | StoreError::MayHaveRun => Remedy::FailAll,
         // A timeout must not be repeated for every part.
-        Refusal::OutcomeUnknown if !may_be_limit(refusal, took) => Remedy::FailAll,
+        StoreError::MayHaveCommitted if !error.may_be_limit(took) => Remedy::FailAll,
         _ => Remedy::FailPart,
     }
 }
@@ -80,13 +81,16 @@ mod tests {
     use std::future::ready;
 
     use super::*;
+    use crate::domain::busy::BusyCause;
+    use crate::domain::error::Refusal;
+    use crate::store::Outage;
 
-    fn outage() -> Refusal {
+    fn outage() -> StoreError {
         sqlx::Error::PoolClosed.into()
     }
 
     /// Runs 16 items, and returns the name of each one's result and the number of attempts.
-    async fn run(attempt: impl Fn(usize) -> Result<(), Refusal>) -> (Vec<&'static str>, u32) {
+    async fn run(attempt: impl Fn(usize) -> Result<(), StoreError>) -> (Vec<&'static str>, u32) {
         let attempts = Cell::new(0);
         let mut results = vec![""; 16];
         let count = |part: &[usize]| {
@@ -95,7 +99,9 @@ mod tests {
         };
         run_in_parts((0..16).collect(), count, |part, result| {
             for item in part {
-                results[item] = result.as_ref().map_or_else(Refusal::name, |()| "ok");
+                results[item] = result
+                    .clone()
+                    .map_or_else(|it| Refusal::from(it).name(), |()| "ok");
             }
         })
         .await;
@@ -104,10 +110,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_limit_fails_no_item() {
-        for refusal in [outage(), Refusal::OutcomeUnknown, Refusal::Internal] {
+        for error in [outage(), StoreError::MayHaveCommitted, StoreError::Internal] {
             let limited = |items| {
                 if items > 4 {
-                    Err(refusal.clone())
+                    Err(error.clone())
                 } else {
                     Ok(())
                 }
@@ -119,26 +125,22 @@ mod tests {
     #[tokio::test]
     async fn an_outage_is_not_tried_for_every_item() {
         assert_eq!(run(|_| Err(outage())).await, (vec!["unavailable"; 16], 5));
-        for refusal in [outage(), Refusal::OutcomeUnknown] {
-            assert_eq!(
-                remedy(&refusal, 16, Duration::from_secs(3)),
-                Remedy::FailAll
-            );
+        for error in [outage(), StoreError::MayHaveCommitted] {
+            assert_eq!(remedy(&error, 16, Duration::from_secs(3)), Remedy::FailAll);
         }
     }
 
     #[tokio::test]
     async fn a_read_only_server_causes_no_split() {
-        let server = "write access to the database";
-        let declined = |_| Err(Refusal::Unavailable { server });
+        let declined = |_| Err(StoreError::Unavailable(Outage::WriteAccess));
         assert_eq!(run(declined).await, (vec!["unavailable"; 16], 1));
     }
 
     #[tokio::test]
     async fn a_later_error_does_not_hide_an_unknown_outcome() {
         let fail = |items| match items {
-            16 => Err(Refusal::OutcomeUnknown),
-            _ => Err(Refusal::BUSY),
+            16 => Err(StoreError::MayHaveCommitted),
+            _ => Err(StoreError::TimedOut(BusyCause::LockWait)),
         };
         assert_eq!(run(fail).await.0, ["outcome-unknown"; 16]);
     }

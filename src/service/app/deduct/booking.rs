@@ -239,7 +239,10 @@ mod tests {
                 "reject background-2 nothing",
             ),
             (Err(Refusal::ActivityPaused), "release-2 nothing nothing"),
-            (Err(Refusal::BUSY), "undecided undecided undecided"),
+            (
+                Err(crate::domain::busy::BusyCause::LockWait.into()),
+                "undecided undecided undecided",
+            ),
             (Err(Refusal::Internal), "undecided nothing nothing"),
         ] {
             let settlements = [

@@ -24,7 +24,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderState};
 use crate::gate::{Delivery, Gate};
 use crate::metric;
-use crate::store::may_be_limit;
+use crate::store::{Rejection, StoreError};
 
 /// The most orders in one transaction.
 pub(in crate::app) const BATCH_SIZE: usize = 500;
@@ -151,7 +151,7 @@ impl Consumer {
             };
 
             match (remedy(&error), part) {
-                _ if self.tasks.is_closed() => return Err(error),
+                _ if self.tasks.is_closed() => return Err(error.into()),
                 (Remedy::Wait, _) => {
                     parts.push(part);
                     sleep(RETRY_DELAY).await;
@@ -172,7 +172,7 @@ impl Consumer {
     }
 
     /// Makes one attempt, and adapts the size of later batches to its duration.
-    async fn book(&self, batch: &[Delivery]) -> Result<(), Refusal> {
+    async fn book(&self, batch: &[Delivery]) -> Result<(), StoreError> {
         let orders: Vec<_> = batch
             .iter()
             .filter_map(|entry| entry.order.clone())
@@ -185,7 +185,7 @@ impl Consumer {
         let took = started.elapsed();
         let size = match &result {
             // Other errors split the batch by themselves.
-            Err(error) if remedy(error) == Remedy::Wait && may_be_limit(error, took) => {
+            Err(error) if remedy(error) == Remedy::Wait && error.may_be_limit(took) => {
                 batch.len().div_ceil(2)
             }
             _ => next_batch_size(self.batch_size(), batch.len(), took, result.is_ok()),
@@ -213,16 +213,17 @@ fn next_batch_size(current: usize, orders: usize, took: Duration, has_succeeded:
     }
 }
 
-fn remedy(error: &Refusal) -> Remedy {
+fn remedy(error: &StoreError) -> Remedy {
     match error {
+        StoreError::TimedOut(_) | StoreError::Unavailable(_) | StoreError::MayHaveRun => {
+            Remedy::Wait
+        }
+        // An activity is not open yet if the database's clock has stepped back since the order was accepted.
+        StoreError::Rejected(Rejection::Paused | Rejection::NotOpen { .. }) => Remedy::Wait,
         // A conflict has outlasted several attempts, so it may be a row that is in the way.
-        Refusal::Internal | Refusal::Conflict => Remedy::Isolate,
+        StoreError::Rejected(_) | StoreError::Internal | StoreError::Conflict => Remedy::Isolate,
         // A deferred constraint fails the commit, and a second attempt is harmless.
-        Refusal::OutcomeUnknown => Remedy::Isolate,
-        // The database's clock has stepped back since the order was accepted.
-        Refusal::ActivityNotOpen { .. } => Remedy::Wait,
-        error if error.is_final() => Remedy::Isolate,
-        _ => Remedy::Wait,
+        StoreError::MayHaveCommitted => Remedy::Isolate,
     }
 }
 
@@ -252,8 +253,9 @@ impl OpenSale {
 
     /// Stores the rejections of accepted orders, as tombstones if `orders` refuses them. It has no
     /// effect on an order that is already stored.
-    async fn reject(&self, refused: &[(&NewOrder, &Refusal)]) -> Result<(), Refusal> {
-        match self.store.reject(self.activity.id, refused).await {
+    async fn reject(&self, refused: &[(&NewOrder, &Refusal)]) -> Result<(), StoreError> {
+        let refused = Vec::from_iter(refused.iter().map(|(order, why)| (*order, why.name())));
+        match self.store.reject(self.activity.id, &refused).await {
             Err(error) if refused.len() > 1 || remedy(&error) == Remedy::Wait => return Err(error),
             Ok(()) | Err(_) => {}
         }
@@ -274,7 +276,7 @@ impl OpenSale {
         &self,
         gate: &Gate,
         orders: &[Arc<NewOrder>],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let store = self.store.ignoring_closing_time();
         let mut undecided = self.without_tombstones(gate, orders).await?;
         if undecided.is_empty() {
@@ -286,8 +288,8 @@ impl OpenSale {
                     let mut booked = booked.into_iter();
                     undecided.retain(|_| booked.next().flatten().is_none());
                 }
-                Err(Refusal::Conflict | Refusal::ActivityEnded { .. }) => {}
-                Err(refusal) => return Err(refusal),
+                Err(StoreError::Conflict | StoreError::Rejected(Rejection::Ended { .. })) => {}
+                Err(error) => return Err(error),
             }
             if !undecided.is_empty() {
                 undecided = self.settle_left_out(gate, &undecided).await?;
@@ -296,7 +298,7 @@ impl OpenSale {
                 return Ok(());
             }
         }
-        Err(Refusal::Conflict)
+        Err(StoreError::Conflict)
     }
 
     /// Releases the orders that have a tombstone, and returns the others. Redis delivers such an
@@ -305,7 +307,7 @@ impl OpenSale {
         &self,
         gate: &Gate,
         orders: &[Arc<NewOrder>],
-    ) -> Result<Vec<Arc<NewOrder>>, Refusal> {
+    ) -> Result<Vec<Arc<NewOrder>>, StoreError> {
         let purchases: Vec<_> = orders.iter().map(|order| order.id.purchase).collect();
         let tombstones = self.store.tombstones(&purchases).await?;
         let ended: Vec<_> = tombstones.iter().map(Order::to_release).collect();
@@ -322,7 +324,7 @@ impl OpenSale {
         &self,
         gate: &Gate,
         orders: &[Arc<NewOrder>],
-    ) -> Result<Vec<Arc<NewOrder>>, Refusal> {
+    ) -> Result<Vec<Arc<NewOrder>>, StoreError> {
         let activity = self.activity.id;
         let stock = self.store.ignoring_closing_time().stock(activity).await?;
         let existing = self.store.orders_of(activity, orders).await?;
@@ -339,7 +341,9 @@ impl OpenSale {
                 Ok(Some(original)) if original.is_live() => {}
                 Ok(Some(original)) => ended.push(original.to_release()),
                 Ok(None) => undecided.push(Arc::clone(order)),
-                Err(refusal) if remedy(refusal) == Remedy::Wait => return Err(refusal.clone()),
+                Err(Refusal::ActivityNotOpen { .. } | Refusal::ActivityPaused) => {
+                    stock.check_open()?
+                }
                 Err(refusal) => refused.push((order.as_ref(), refusal)),
             }
         }

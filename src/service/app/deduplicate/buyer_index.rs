@@ -11,9 +11,8 @@ use jiff::{SignedDuration, Timestamp};
 use uuid::Uuid;
 
 use crate::domain::activity::Sku;
-use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::store::{Stock, Store, TRANSACTION_MAX};
+use crate::store::{Stock, Store, StoreError, TRANSACTION_MAX};
 
 /// Consecutive scans overlap by this much, because an order gets its timestamp before it is
 /// committed.
@@ -74,7 +73,7 @@ impl BuyerIndex {
         store: &Store,
         stock: &Stock,
         skus: &[&Sku],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         if self.is_current && self.covers(stock, skus) {
             return Ok(());
         }

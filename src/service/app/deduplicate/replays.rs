@@ -11,9 +11,8 @@ use tokio::time::{sleep, timeout};
 
 use super::last_read::LastRead;
 use crate::app::batch::Batcher;
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 
 const BATCH_SIZE: usize = 1024;
 /// A shorter pause would cost more statements. After a longer one, the burst of refusals would delay the bookings.
@@ -60,7 +59,7 @@ impl Replays {
     }
 }
 
-async fn look_up(store: Store, batch: Vec<Lookup>) -> Result<Vec<Option<Order>>, Refusal> {
+async fn look_up(store: Store, batch: Vec<Lookup>) -> Result<Vec<Option<Order>>, StoreError> {
     if batch.len() < BATCH_SIZE {
         sleep(BATCH_INTERVAL).await;
     }

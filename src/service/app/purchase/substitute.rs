@@ -34,7 +34,7 @@ impl Handler for Arc<dyn Substitute> {
         let servers = app.servers.clone();
         let purchase = app.tasks.spawn(async move {
             let booking = substitute.book(&store, &servers, &sale.activity, &order);
-            if let Some(booked) = booking.await?.pop().flatten() {
+            if let Some(booked) = booking.await? {
                 return Ok(Outcome::Booked(booked));
             }
             let original = sale.precheck.check(&order).await?;

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use tokio::sync::Mutex;
 
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 
 /// Runs one read at a time. The callers who arrive during a read share the next one.
 #[derive(Debug, Default)]
@@ -13,15 +13,15 @@ pub(in crate::app) struct SharedRead<T>(Mutex<Option<Finished<T>>>);
 #[derive(Debug)]
 struct Finished<T> {
     started_at: Instant,
-    result: Result<T, Refusal>,
+    result: Result<T, StoreError>,
 }
 
 impl<T: Clone> SharedRead<T> {
     /// Returns the result of a read that started after this call. Cancel safe.
     pub(crate) async fn get(
         &self,
-        read: impl Future<Output = Result<T, Refusal>>,
-    ) -> Result<T, Refusal> {
+        read: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
         let arrived_at = Instant::now();
         let mut last = self.0.lock().await;
         if let Some(last) = last.as_ref().filter(|last| last.started_at > arrived_at) {

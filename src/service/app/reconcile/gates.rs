@@ -21,7 +21,7 @@ use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 use crate::gate::{self, Gate, Queue, Reconciled};
 use crate::metric;
-use crate::store::Watched;
+use crate::store::{Rejection, StoreError, Watched};
 
 /// With more gates than this, the shards take turns over several runs.
 const GATES_PER_RUN: usize = 1000;
@@ -73,10 +73,10 @@ impl App {
         let results = match first.unwrap_or(&gates[0]).claim_reconciliation().await {
             Ok(false) if !has_alarm => return,
             Ok(_) => gate::reconcile_shard(&self.store, &gates).await,
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         };
         let results =
-            results.unwrap_or_else(|refusal| gates.iter().map(|_| Err(refusal.clone())).collect());
+            results.unwrap_or_else(|error| gates.iter().map(|_| Err(error.clone())).collect());
 
         for ((activity, gate), result) in activities.iter().zip(&gates).zip(results) {
             let result = async { self.follow_up(activity, gate, result?).await }.await;
@@ -154,7 +154,7 @@ async fn book_orphans(sale: Arc<OpenSale>, gate: Gate, orphans: Vec<NewOrder>) {
     // A process of reader version 1, which has no queue, has accepted these orders. The next run
     // deletes their reservations, or tries again.
     for batch in Vec::from_iter(orphans).chunks(BATCH_SIZE) {
-        if let Err(Refusal::Internal | Refusal::InvalidRequest { .. }) =
+        if let Err(StoreError::Internal | StoreError::Rejected(Rejection::Invalid { .. })) =
             sale.book_accepted(&gate, batch).await
         {
             for order in batch.chunks(1) {

@@ -15,7 +15,7 @@ use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Correction, CorrectionKind};
 use crate::metric;
-use crate::store::{Book, Store, Watched};
+use crate::store::{Book, Store, StoreError, Watched};
 
 /// A scan that takes longer continues in the background, so that it delays no other activity.
 const SCAN_WAIT: Duration = Duration::from_secs(2);
@@ -209,14 +209,14 @@ async fn scan(store: &Store, id: Uuid, due: Due) -> Result<Scan, Refusal> {
 }
 
 /// Returns balances from which the stock may be corrected.
-pub(super) async fn checked_books(store: &Store, id: Uuid) -> Result<Vec<Book>, Refusal> {
+pub(super) async fn checked_books(store: &Store, id: Uuid) -> Result<Vec<Book>, StoreError> {
     let books = store.books(id).await;
     // An unreadable cart fails the sum or is missing from it. Its units must not be sold again.
     let suspects_carts = match &books {
         Ok(books) => books
             .iter()
             .any(|book| book.available + book.held < book.total),
-        Err(refusal) => matches!(refusal, Refusal::Internal),
+        Err(error) => *error == StoreError::Internal,
     };
     if suspects_carts {
         store.check_live_carts(id).await?;

@@ -1,6 +1,7 @@
 //! A process's handle to the queue of an activity with async booking.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use redis::RedisResult;
@@ -8,10 +9,9 @@ use redis::RedisResult;
 use crate::app::batch::Batcher;
 use crate::app::lock;
 use crate::app::waiting::options::QueueOptions;
-use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderId};
-use crate::gate::{Queue, ReplicaSet};
-use crate::store::Store;
+use crate::gate::{GateError, Queue, ReplicaSet};
+use crate::store::{Store, StoreError};
 
 const BATCH_SIZE: usize = 4096;
 
@@ -99,12 +99,12 @@ impl Backlog {
     }
 
     /// Returns whether this process or the database knows of a backlog, without calling Redis.
-    pub(crate) async fn is_known(&self) -> Result<bool, Refusal> {
+    pub(crate) async fn is_known(&self) -> Result<bool, StoreError> {
         Ok(self.was_seen() || self.record_reads.submit(()).await?)
     }
 
     /// Returns the order's tombstone, if it has one. Concurrent calls share a read.
-    pub(crate) async fn tombstone(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+    pub(crate) async fn tombstone(&self, id: OrderId) -> Result<Option<Order>, StoreError> {
         self.tombstone_reads.submit(id).await
     }
 
@@ -139,10 +139,14 @@ fn start_replication_waits(
         let queue = queue.clone();
         let replicas = Arc::clone(&replicas);
         async move {
-            match replicas.required().await? {
-                0 => Ok(vec![true; orders.len()]),
-                required => Ok(queue.replicated(&orders, required).await?),
-            }
+            let replicated = async {
+                match replicas.required().await? {
+                    0 => Ok(vec![true; orders.len()]),
+                    required => queue.replicated(&orders, required).await,
+                }
+            };
+            let replicated = replicated.await.map_err(GateError::from);
+            Ok(replicated.unwrap_or_else(|_logged| vec![false; orders.len()]))
         }
     })
 }

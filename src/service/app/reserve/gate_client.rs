@@ -14,9 +14,9 @@ use crate::app::timer::Timer;
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::gate::{self, Admission, Admit, Gate};
+use crate::gate::{self, Admission, Admit, Gate, GateError};
 use crate::redis_health::REDIS_TIMEOUT;
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 use crate::tally::Recorder;
 
 const BATCH_SIZE: usize = 512;
@@ -101,7 +101,7 @@ impl GateClient {
         match self.admissions.submit_by(Arc::clone(order), deadline).await {
             Ok(admission) => Ok(admission),
             // Overload in this process says nothing about Redis.
-            Err(Refusal::Busy { .. }) => Err(Refusal::BUSY),
+            Err(error @ StoreError::TimedOut(_)) => Err(error.into()),
             Err(_) => Ok(None),
         }
     }
@@ -140,7 +140,7 @@ impl GateClient {
             .await
         {
             Some(depth) => Ok(depth > 0),
-            None => backlog.is_known().await,
+            None => Ok(backlog.is_known().await?),
         }
     }
 }
@@ -153,7 +153,7 @@ impl Breaker {
     /// Runs `request` unless the breaker is open, and opens it if the request fails.
     async fn call<T>(
         self: &Arc<Self>,
-        request: impl Future<Output = Result<T, Refusal>>,
+        request: impl Future<Output = Result<T, GateError>>,
     ) -> Option<T> {
         if self.is_open() {
             return None;
@@ -195,12 +195,12 @@ impl Admitter {
     async fn admit(
         self: Arc<Self>,
         orders: Vec<Arc<NewOrder>>,
-    ) -> Result<Vec<Option<Admission>>, Refusal> {
+    ) -> Result<Vec<Option<Admission>>, StoreError> {
         let request = async {
             match self.reconcile_and_admit(&orders).await {
                 // A reconciliation has found no free connection to the database, which must not open
                 // the breaker.
-                Err(Refusal::Busy { .. }) => Ok(Err(Refusal::BUSY)),
+                Err(GateError::Store(error @ StoreError::TimedOut(_))) => Ok(Err(error)),
                 admissions => admissions.map(Ok),
             }
         };
@@ -213,7 +213,7 @@ impl Admitter {
     async fn reconcile_and_admit(
         &self,
         orders: &[Arc<NewOrder>],
-    ) -> Result<Vec<Admission>, Refusal> {
+    ) -> Result<Vec<Admission>, GateError> {
         for _ in 0..RECONCILIATIONS_MAX {
             match self.try_admit(orders).await? {
                 None => self.reconcile_shard().await?,
@@ -229,7 +229,10 @@ impl Admitter {
         Ok(vec![Admission::Unknown; orders.len()])
     }
 
-    async fn try_admit(&self, orders: &[Arc<NewOrder>]) -> Result<Option<Vec<Admission>>, Refusal> {
+    async fn try_admit(
+        &self,
+        orders: &[Arc<NewOrder>],
+    ) -> Result<Option<Vec<Admission>>, GateError> {
         let Some(backlog) = &self.backlog else {
             return Ok(self.method.admit(&self.gate, orders).await?);
         };
@@ -238,7 +241,7 @@ impl Admitter {
             .enqueue(&backlog.queue, backlog.max, orders)
             .await
         {
-            Err(error) if gate::is_out_of_memory(&error) => {
+            Err(error) if GateError::classify(&error) == GateError::OutOfMemory => {
                 Ok(Some(vec![Admission::Full; orders.len()]))
             }
             admissions => Ok(admissions?),
@@ -246,7 +249,7 @@ impl Admitter {
     }
 
     /// After Redis has restarted or failed over, every gate in the shard may have stale counts.
-    async fn reconcile_shard(&self) -> Result<(), Refusal> {
+    async fn reconcile_shard(&self) -> Result<(), GateError> {
         let shard: Vec<Gate> = self
             .store
             .watched_with_gate()

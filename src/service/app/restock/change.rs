@@ -9,9 +9,10 @@ use uuid::Uuid;
 use crate::app::App;
 use crate::app::sale::OpenSale;
 use crate::domain::activity::{Sku, is_units};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Correction, CorrectionKind};
-use crate::store::{ChangeKey, ChangeProgress, NewTimes, Stock};
+use crate::store::{ChangeKey, ChangeProgress, NewTimes, Rejection, Stock, StoreError};
 
 const CONFLICTS_MAX: u32 = 5;
 /// An opening that is further in the past does not mean "now". It is a mistake, such as the zero value of
@@ -156,7 +157,7 @@ impl App {
                 applied => applied?,
             }
         }
-        Err(Refusal::BUSY)
+        Err(BusyCause::Conflicts.into())
     }
 
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
@@ -169,7 +170,8 @@ impl App {
         let task = self
             .tasks
             .spawn(async move { sale.apply(&Change::CorrectAll(&corrections)).await });
-        task.await.unwrap_or(Err(Refusal::OutcomeUnknown)).map(drop)
+        task.await.unwrap_or(Err(StoreError::MayHaveCommitted))?;
+        Ok(())
     }
 
     /// Returns the units that have been added to or removed from each SKU under this idempotency key.
@@ -318,7 +320,7 @@ async fn check_unpromised(
 
 fn check_not_ended(stock: &Stock) -> Result<(), Refusal> {
     match stock.check_open() {
-        Err(ended @ Refusal::ActivityEnded { .. }) => Err(ended),
+        Err(ended @ Rejection::Ended { .. }) => Err(ended.into()),
         Ok(()) | Err(_) => Ok(()),
     }
 }

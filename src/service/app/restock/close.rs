@@ -17,6 +17,7 @@ use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
 use crate::metric;
+use crate::store::StoreError;
 
 pub(in crate::app) const JOB: &str = "order expiry";
 /// The most orders that one critical section closes, which bounds the delay for buyers.
@@ -187,22 +188,28 @@ impl App {
                 .buffer_unordered(SKU_CONCURRENCY)
                 .collect()
                 .await;
-            results.into_iter().collect()
+            results.into_iter().collect::<Result<(), StoreError>>()
         });
-        closing.await.map_err(|_panicked| Refusal::OutcomeUnknown)?
+        Ok(closing
+            .await
+            .map_err(|_panicked| Refusal::OutcomeUnknown)??)
     }
 }
 
 impl OpenSale {
     /// Closes as many of the orders as it can, and returns the first error.
-    async fn close_batch(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), Refusal> {
+    async fn close_batch(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), StoreError> {
         let mut results = Vec::new();
         let attempt = |part: &[Order]| self.close_together(part.to_vec(), reason);
         run_in_parts(orders, attempt, |_, result| results.push(result)).await;
         results.into_iter().collect()
     }
 
-    async fn close_together(&self, orders: Vec<Order>, reason: CloseReason) -> Result<(), Refusal> {
+    async fn close_together(
+        &self,
+        orders: Vec<Order>,
+        reason: CloseReason,
+    ) -> Result<(), StoreError> {
         let closed = self.apply(&Change::Close(&orders, reason)).await?;
         let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
         metrics::counter!(metric::ORDERS_CLOSED, "reason" => reason.to_string())

@@ -14,6 +14,7 @@ use super::report::{Performance, possible_orders};
 use super::speed::Replay;
 use crate::app::{ActivitySnapshot, App, lock};
 use crate::domain::activity::Activity;
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::store::{Record, TRANSACTION_MAX};
 use crate::tally::process_time_ms;
@@ -84,7 +85,10 @@ impl App {
             state.read(self, &snapshot.settings, started_at).await
         };
         let performance = timeout(READ_TIMEOUT, read).await;
-        Ok((snapshot, performance.unwrap_or(Err(Refusal::BUSY))?))
+        Ok((
+            snapshot,
+            performance.unwrap_or(Err(BusyCause::SlowDatabase.into()))?,
+        ))
     }
 
     /// Stores this process's counts, and reads the record. It waits briefly until that accounts for

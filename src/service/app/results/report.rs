@@ -1,10 +1,13 @@
 //! The results of a sale, as the API presents them. What was not measured is absent, and never zero.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::Serialize;
 
 use super::speed::Replay;
 use crate::domain::activity::{Activity, Booking, Guard};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::outcome::PurchaseOutcome;
 use crate::domain::strategy::Family;
@@ -52,6 +55,9 @@ struct OutcomeCount {
     outcome: String,
     status: u16,
     count: u64,
+    /// For `busy`, the count of each `cause`. Processes of releases before 0.7 record none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    causes: BTreeMap<String, u64>,
 }
 
 /// The time from the arrival of a purchase to its response, within the service.
@@ -169,6 +175,7 @@ pub(super) fn possible_orders(tally: &Tally) -> u64 {
 /// Lists the outcomes that have occurred, and the usual ones even if they have not.
 fn outcome_counts(activity: &Activity, tally: &Tally) -> Vec<OutcomeCount> {
     let refused = |problem, status| PurchaseOutcome::Refused { problem, status };
+    let busy = PurchaseOutcome::Busy(BusyCause::QueueFull);
     let usual = [
         match activity.booking {
             Booking::Sync => PurchaseOutcome::Booked,
@@ -176,7 +183,7 @@ fn outcome_counts(activity: &Activity, tally: &Tally) -> Vec<OutcomeCount> {
         },
         refused(ProblemType::SoldOut, 409),
         refused(ProblemType::Limited, 429),
-        refused(ProblemType::Busy, 503),
+        busy,
     ];
     let mut responses = tally.responses.clone();
     for outcome in usual {
@@ -188,6 +195,12 @@ fn outcome_counts(activity: &Activity, tally: &Tally) -> Vec<OutcomeCount> {
 
     let mut counts = Vec::from_iter(responses.into_iter().map(
         |(outcome, Responses { status, count })| OutcomeCount {
+            causes: if outcome == busy.name() {
+                let causes = tally.busy_causes.iter();
+                causes.map(|(cause, n)| (cause.to_string(), *n)).collect()
+            } else {
+                BTreeMap::new()
+            },
             outcome: outcome.into(),
             status,
             count,

@@ -9,10 +9,9 @@ use crate::app::payments::Deductions;
 use crate::app::reserve::gate_client::GateClient;
 use crate::app::waiting::line::{Entry, Line, LockTurns, workers};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON};
 use crate::metric;
-use crate::store::{Store, Tickets};
+use crate::store::{Store, StoreError, Tickets};
 use crate::strategy::{Applied, Family, Strategy};
 use crate::tally::{Recorder, count_conflict};
 
@@ -43,7 +42,7 @@ impl StockWriter {
         let change = Change::Book(orders);
         let critical_section = async {
             let booked = self.strategy.apply(store, &self.activity, &change).await;
-            if matches!(booked, Err(Refusal::Conflict)) {
+            if matches!(booked, Err(StoreError::Conflict)) {
                 count_conflict();
             }
             if let Some(order) = booked.iter().flatten().flatten().next() {
@@ -114,8 +113,7 @@ impl StockWriter {
         let booked = match self.book(&store, &orders).await {
             // These refusals do not apply to replays in the batch, so each purchase is checked on
             // its own.
-            Err(Refusal::Conflict | Refusal::ActivityPaused) => vec![None; orders.len()],
-            Err(refusal) if refusal.is_final() => vec![None; orders.len()],
+            Err(StoreError::Conflict | StoreError::Rejected(_)) => vec![None; orders.len()],
             applied => applied?,
         };
         if let Some(client) = &self.gate_client {

@@ -10,6 +10,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 
 /// A purchase that reaches the head of its line at the last moment has this time to begin its transaction.
@@ -67,7 +68,7 @@ impl Caller {
         tokio::select! {
             biased;
             result = step => result,
-            () = self.gives_up() => Err(Refusal::BUSY),
+            () = self.gives_up() => Err(BusyCause::SlowDatabase.into()),
         }
     }
 

@@ -11,8 +11,9 @@ use super::caller::START_TIME;
 use super::retry::{Outlook, RETRY_MIN, RetrySchedule};
 use crate::app::batch::{Batcher, QUEUE_MAX};
 use crate::app::lock;
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::store::Ticket;
+use crate::store::{StoreError, Ticket};
 
 /// A line is full once its first waiter has used this share of the longest wait. The rest is for the purchases that
 /// have joined behind that one.
@@ -104,7 +105,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
     where
         W: Future<Output = C> + Send,
         C: Fn(Vec<Entry<T>>) -> F + Send + Sync,
-        F: Future<Output = Result<Vec<Option<R>>, Refusal>> + Send + 'static,
+        F: Future<Output = Result<Vec<Option<R>>, StoreError>> + Send + 'static,
     {
         let workers = workers(batch_size);
         // Each worker has one batch in progress and one ready.
@@ -127,13 +128,16 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         let permit = match Arc::clone(&self.head).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_full) => {
-                let _waiter = self.join(arrived).ok_or(Refusal::BUSY)?;
+                let _waiter = self.join(arrived).ok_or(BusyCause::QueueFull)?;
                 let permit = timeout_at(
                     arrived + self.wait_max,
                     Arc::clone(&self.head).acquire_owned(),
                 )
                 .await;
-                permit.ok().and_then(Result::ok).ok_or(Refusal::BUSY)?
+                permit
+                    .ok()
+                    .and_then(Result::ok)
+                    .ok_or(BusyCause::QueueWait)?
             }
         };
         Ok(Place {
@@ -155,7 +159,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
         let mut booking = std::pin::pin!(self.batcher.submit_by(entry, deadline - START_TIME / 2));
         let booked = match timeout_at(deadline, &mut booking).await {
             Ok(booked) => booked?,
-            Err(_elapsed) if ticket.withdraw() => return Err(Refusal::BUSY),
+            Err(_elapsed) if ticket.withdraw() => return Err(BusyCause::QueueWait.into()),
             Err(_elapsed) => booking.await?,
         };
 
@@ -165,7 +169,7 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Line<T, R> {
             let mut waiters = lock(&self.waiters);
             waiters.vacancies += TARGET_SHARE / self.used_share(&waiters).max(FULL_SHARE);
         } else if now >= deadline && ticket.withdraw() {
-            return Err(Refusal::BUSY);
+            return Err(BusyCause::QueueWait.into());
         }
         Ok(booked)
     }

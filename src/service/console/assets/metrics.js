@@ -81,13 +81,23 @@ function purchases(sales) {
   const counts = sales.flatMap((sale) => sale.purchases ?? []);
   counts.sort((first, second) => first.status - second.status);
   const statuses = new Map(counts.map(({ outcome, status }) => [outcome, status]));
-  const outcomes = [...statuses].map(([outcome, status]) => {
+  const outcomes = [...statuses].flatMap(([outcome, status]) => {
     const name = translated(`outcome-${outcome}`, translated(`api-problem-${outcome}`, outcome));
-    return {
-      label: t("outcome-with-status", { name, status }),
-      /** @param {SaleResults} sale */
-      read: (sale) => sum(sale.purchases?.filter((entry) => entry.outcome === outcome)),
-    };
+    /** @param {SaleResults} sale */
+    const entries = (sale) => sale.purchases?.filter((entry) => entry.outcome === outcome);
+    const causes = new Set(sales.flatMap((sale) => Object.keys(entries(sale)?.[0]?.causes ?? {})));
+    return [
+      {
+        label: t("outcome-with-status", { name, status }),
+        /** @param {SaleResults} sale */
+        read: (sale) => sum(entries(sale)),
+      },
+      ...[...causes].sort().map((cause) => ({
+        label: t("outcome-with-cause", { name, cause }),
+        /** @param {SaleResults} sale */
+        read: (sale) => sum(entries(sale)?.map((entry) => ({ count: entry.causes?.[cause] ?? 0 }))),
+      })),
+    ];
   });
   return {
     title: t("purchases"),

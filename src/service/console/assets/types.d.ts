@@ -112,7 +112,7 @@ interface SaleResults {
   read_at: string;
   record: "full" | "partial" | "none";
   processes?: number;
-  purchases?: { outcome: string; status: number; count: number }[];
+  purchases?: { outcome: string; status: number; count: number; causes?: Record<string, number> }[];
   latency_ms?: { winners?: Distribution; losers?: Distribution };
   speed: {
     orders: number;

@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use axum::response::IntoResponse;
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use strum::IntoEnumIterator;
+use strum::{IntoEnumIterator, VariantArray};
 use uuid::Uuid;
 
 use crate::domain::activity::Sku;
+use crate::domain::busy::BusyCause;
 use crate::domain::error::{PROBLEM_JSON, ProblemType, Refusal};
 use crate::domain::order::{OrderId, OrderState};
 
@@ -72,7 +73,7 @@ fn example(problem: ProblemType) -> Refusal {
             wait_s: 1,
         },
         ProblemType::ActivityPaused => Refusal::ActivityPaused,
-        ProblemType::Busy => Refusal::BUSY,
+        ProblemType::Busy => BusyCause::LockWait.into(),
         ProblemType::OutcomeUnknown => Refusal::OutcomeUnknown,
         ProblemType::Unavailable => Refusal::Unavailable {
             server: "the database",
@@ -154,6 +155,11 @@ pub(super) fn schema() -> Value {
                 "description": "The JSON Pointer to the field of the body that is invalid or missing.",
             },
             "scope": {"type": "string", "description": "The scope that the route requires."},
+            "cause": {
+                "enum": BusyCause::VARIANTS,
+                "type": "string",
+                "description": "Why the service was `busy`.",
+            },
             "server": {"type": "string"},
             "sku": {"type": "string"},
             "left": {"type": "integer", "format": "int64"},

@@ -6,9 +6,8 @@ use uuid::Uuid;
 
 use super::{ACTIVITY, COLUMNS};
 use crate::domain::activity::{Activity, ActivityFilter, ActivityState, Group, Phase, Position};
-use crate::domain::error::Refusal;
 use crate::store::settings::READER_VERSION;
-use crate::store::{Store, text};
+use crate::store::{Store, StoreError, text};
 
 type Listed = (Activity, ActivityState);
 
@@ -19,7 +18,7 @@ impl Store {
         filter: ActivityFilter,
         after: Option<Uuid>,
         limit: i64,
-    ) -> Result<Vec<Listed>, Refusal> {
+    ) -> Result<Vec<Listed>, StoreError> {
         let select = page_query(filter, "TRUE");
         self.read_page_by_id(&ACTIVITY, &select, &id_bound(after), limit)
             .await
@@ -32,7 +31,7 @@ impl Store {
         now: Timestamp,
         after: Option<Position>,
         limit: usize,
-    ) -> Result<Vec<(Position, Listed)>, Refusal> {
+    ) -> Result<Vec<(Position, Listed)>, StoreError> {
         let grouped_at = after.map_or(now, |after| after.grouped_at);
         let groups = Group::iter().filter(|group| after.is_none_or(|after| *group >= after.group));
 
@@ -71,7 +70,7 @@ impl Store {
         grouped_at: Timestamp,
         after: Option<Uuid>,
         limit: i64,
-    ) -> Result<Vec<Listed>, Refusal> {
+    ) -> Result<Vec<Listed>, StoreError> {
         let condition = group_condition(group);
         let select = page_query(filter, &condition);
         self.read_page(&ACTIVITY, limit, |last_row| {

@@ -10,13 +10,12 @@ use uuid::Uuid;
 
 use super::{BookingBatch, Commit, in_insertion_order, keep_inserted};
 use crate::domain::activity::{Activity, Sku};
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Transition};
 use crate::store::dialect::to_json;
 use crate::store::event::EventRow;
 use crate::store::script::{Literal, Script, Stop};
 use crate::store::tag::{INSERT_ORDERS, LOCK_STOCK, WRITE_STOCK};
-use crate::store::{Fence, StockWrite, Tx, Written};
+use crate::store::{Fence, StockWrite, StoreError, Tx, Written};
 
 impl Tx {
     /// Writes the batch's orders, events and stock counts, and returns one entry per purchase.
@@ -26,7 +25,7 @@ impl Tx {
         mut batch: BookingBatch<'_>,
         write: StockWrite,
         commit: Commit,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         let is_written = self.written_condition(&batch, write, commit);
         let mut script = self.script();
         batch.push_orders(&mut script);

@@ -20,12 +20,11 @@ use sqlx::any::AnyRow;
 use strum::{EnumIter, IntoEnumIterator};
 
 use super::{AGE_MAX_MS, BookingBatch, Commit, in_insertion_order, keep_inserted};
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Transition};
 use crate::store::dialect::{list, statement, to_json};
 use crate::store::event::EventRow;
 use crate::store::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
-use crate::store::{Dialect, Statement, StockWrite, Template};
+use crate::store::{Dialect, Statement, StockWrite, StoreError, Template};
 
 /// `IS TRUE` makes the planner use a hash table. As a join, this could become a nested loop, which
 /// is quadratic in the size of the batch.
@@ -61,7 +60,7 @@ enum Shape {
 
 impl BookingBatch<'_> {
     /// Returns one entry per purchase, given the rows that the batch's statement returned.
-    pub(crate) fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Option<Order>>, Refusal> {
+    pub(crate) fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Option<Order>>, StoreError> {
         let Some(row) = rows.first() else {
             return Ok(keep_inserted(self.orders, &HashSet::new()));
         };

@@ -6,11 +6,10 @@ use uuid::Uuid;
 
 use super::{COLUMNS, ORDER};
 use crate::domain::activity::UserId;
-use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
 use crate::store::dialect::list;
 use crate::store::tag::FIND_ORDERS;
-use crate::store::{Dialect, Store, Template, bind_all, placeholders};
+use crate::store::{Dialect, Store, StoreError, Template, bind_all, placeholders};
 
 impl Store {
     /// Returns the orders that have the same id as one of the purchases, and their users' live
@@ -19,7 +18,7 @@ impl Store {
         &self,
         activity: Uuid,
         new: &[Arc<NewOrder>],
-    ) -> Result<Vec<Order>, Refusal> {
+    ) -> Result<Vec<Order>, StoreError> {
         static POSTGRES: Template = Template::new(|_| postgres_sql());
 
         if new.is_empty() {

@@ -7,10 +7,9 @@ use uuid::Uuid;
 
 use super::{LockedOrders, OrderPayment, PaymentOutcome};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::{Order, Payment, SOLD_OUT_REASON, Transition};
 use crate::store::order::{ORDER, by_order_id};
-use crate::store::{Stock, Tx, time};
+use crate::store::{Stock, StoreError, Tx, time};
 
 impl Tx {
     /// Pays each unpaid order that `stock` covers, and closes the other unpaid ones. Returns one
@@ -21,7 +20,7 @@ impl Tx {
         activity: &Activity,
         payments: &[(Order, Payment)],
         stock: &Stock,
-    ) -> Result<Vec<Option<Order>>, Refusal> {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         if payments.is_empty() {
             return Ok(Vec::new());
         }
@@ -80,7 +79,7 @@ impl Tx {
     pub(in crate::store) async fn release_deduction(
         &mut self,
         order: &Order,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let update = self
             .dialect
             .sql("UPDATE deduction SET released_at = ? WHERE order_id = ?")
@@ -89,7 +88,11 @@ impl Tx {
         self.execute(update).await.map(drop)
     }
 
-    async fn insert_deductions(&mut self, orders: &[Order], now: Timestamp) -> Result<(), Refusal> {
+    async fn insert_deductions(
+        &mut self,
+        orders: &[Order],
+        now: Timestamp,
+    ) -> Result<(), StoreError> {
         let Some(first) = orders.first() else {
             return Ok(());
         };

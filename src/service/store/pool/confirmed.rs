@@ -14,11 +14,11 @@ use sqlx::{AnyConnection, Executor, Row};
 use uuid::Uuid;
 
 use super::connection::Connection;
-use crate::domain::error::Refusal;
 use crate::domain::order::Order;
 use crate::store::activity::copy_end_of_selling;
 use crate::store::column::{parse, text};
 use crate::store::dialect::{Dialect, Template, to_json};
+use crate::store::{Outage, StoreError};
 
 /// A longer gap between two orders may hide a failover, so the earlier one is kept until it is checked.
 const GAP_MAX: Duration = Duration::from_millis(100);
@@ -98,7 +98,10 @@ impl ConfirmedOrders {
 
     /// Pauses the sales whose orders the server of `connection` has lost. After an error, that server
     /// must not be used.
-    pub(in crate::store) async fn check(&self, connection: &mut Connection) -> Result<(), Refusal> {
+    pub(in crate::store) async fn check(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<(), StoreError> {
         let orders = Vec::from_iter(self.lock().values().flatten().copied());
         if orders.is_empty() {
             return Ok(());
@@ -110,8 +113,7 @@ impl ConfirmedOrders {
             // The other connections may lead to this server unchecked, or still to the previous one.
             connection.retire_all();
             if !self.is_current_primary(connection).await? {
-                let server = "a writable database with every confirmed order";
-                return Err(Refusal::Unavailable { server });
+                return Err(StoreError::Unavailable(Outage::CurrentPrimary));
             }
             findings = self.look_up(connection, &orders).await?;
         }
@@ -134,7 +136,7 @@ impl ConfirmedOrders {
         &self,
         connection: &mut Connection,
         orders: &[Confirmed],
-    ) -> Result<Vec<Finding>, Refusal> {
+    ) -> Result<Vec<Finding>, StoreError> {
         let select = LOOKUP.sql(self.dialect).bind(to_json(&orders));
         let mut findings = HashMap::<(Uuid, i64), Finding>::new();
         for row in connection.rows(select).await? {
@@ -143,12 +145,12 @@ impl ConfirmedOrders {
         }
         let find = |order: &Confirmed| findings.get(&(order.purchase, order.at_ms)).copied();
         let found: Option<Vec<_>> = orders.iter().map(find).collect();
-        found.ok_or(Refusal::Internal)
+        found.ok_or(StoreError::Internal)
     }
 
     /// Returns whether the server accepts writes, and has applied everything that it has received. A
     /// session on a multi-writer cluster waits for the latter by itself.
-    async fn is_current_primary(&self, connection: &mut Connection) -> Result<bool, Refusal> {
+    async fn is_current_primary(&self, connection: &mut Connection) -> Result<bool, StoreError> {
         let if_writable = match self.dialect {
             Dialect::Sqlite => return Ok(true),
             Dialect::Postgres => "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'",
@@ -165,7 +167,7 @@ impl ConfirmedOrders {
         Ok(!is_applying.await?)
     }
 
-    async fn pause(&self, connection: &mut Connection, lost: &Confirmed) -> Result<(), Refusal> {
+    async fn pause(&self, connection: &mut Connection, lost: &Confirmed) -> Result<(), StoreError> {
         // The current time also covers the later orders that other processes have lost.
         let at_ms = lost.at_ms;
         let update = self.dialect.sql(&format!(

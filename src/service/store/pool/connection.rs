@@ -11,13 +11,12 @@ use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::{CLOSED_DETECTION, IdleList, Pool, Session};
-use crate::domain::error::Refusal;
 use crate::store::connector::Connector;
 use crate::store::dialect::Statement;
-use crate::store::error::{DECLINED, UNAVAILABLE, may_have_run, of_commit};
 use crate::store::places::Place;
 use crate::store::script::{Reply, Script, Stop};
 use crate::store::write_failures::WriteKind;
+use crate::store::{Outage, StoreError};
 
 /// The client-side deadline of a statement. The server's own statement timeout is slightly shorter.
 pub const STATEMENT_MAX: Duration = Duration::from_secs(6);
@@ -90,14 +89,14 @@ impl Connection {
     pub(in crate::store) async fn run_transaction(
         &mut self,
         statements: Vec<Statement>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let route = self.route;
         self.begin("BEGIN").await?;
         for statement in statements {
-            if let Err(refusal) = self.execute(statement).await {
+            if let Err(error) = self.execute(statement).await {
                 // Closing the connection rolls back.
                 self.is_reusable = false;
-                return Err(refusal);
+                return Err(error);
             }
         }
         self.end("COMMIT").await?;
@@ -106,7 +105,7 @@ impl Connection {
     }
 
     /// Starts a transaction. The caller must end it before the connection is reused.
-    pub(in crate::store) async fn begin(&mut self, sql: &'static str) -> Result<(), Refusal> {
+    pub(in crate::store) async fn begin(&mut self, sql: &'static str) -> Result<(), StoreError> {
         if self.route == Route::Direct {
             return self.raw(sql).await;
         }
@@ -117,7 +116,7 @@ impl Connection {
     pub(in crate::store) async fn rows(
         &mut self,
         statement: Statement,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let statement = self.enter(statement).await?;
         let rows = timeout(STATEMENT_MAX, statement.fetch_all(self.start()?)).await;
         let rows = self.finish(rows).await;
@@ -129,7 +128,7 @@ impl Connection {
         &mut self,
         kind: WriteKind,
         statement: Statement,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         self.write = Some(kind);
         let rows = self.rows(statement).await?;
         self.confirm_write();
@@ -148,12 +147,12 @@ impl Connection {
         &mut self,
         settings: &'static str,
         statement: Statement,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let route = self.route;
         self.begin("BEGIN").await?;
         let rows = match self.raw(settings).await {
             Ok(()) => self.rows(statement).await,
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         };
         if self.is_reusable {
             let _closed_on_failure = self.end("ROLLBACK").await;
@@ -169,7 +168,7 @@ impl Connection {
         settings: &'static str,
         statement: Statement,
         limit: Duration,
-    ) -> Result<Vec<AnyRow>, Refusal> {
+    ) -> Result<Vec<AnyRow>, StoreError> {
         self.begin("BEGIN").await?;
         let connection = self.start()?;
         let read = async {
@@ -184,7 +183,10 @@ impl Connection {
         rows
     }
 
-    pub(in crate::store) async fn execute(&mut self, statement: Statement) -> Result<u64, Refusal> {
+    pub(in crate::store) async fn execute(
+        &mut self,
+        statement: Statement,
+    ) -> Result<u64, StoreError> {
         let statement = self.enter(statement).await?;
         let done = timeout(STATEMENT_MAX, statement.execute(self.start()?)).await;
         let done = self.finish(done).await;
@@ -218,13 +220,13 @@ impl Connection {
         match self.finish(stop).await {
             Ok(None) => Ok(reply),
             Ok(Some(stop)) => Err(stop),
-            Err(refusal) => Err(script.outcome(reply.counts.len(), refusal).into()),
+            Err(error) => Err(script.outcome(reply.counts.len(), error).into()),
         }
     }
 
     /// Runs a statement that ends a transaction or releases a lock. If it fails, the connection is
     /// closed, which has the same effect as a rollback.
-    pub(in crate::store) async fn end(&mut self, sql: &'static str) -> Result<(), Refusal> {
+    pub(in crate::store) async fn end(&mut self, sql: &'static str) -> Result<(), StoreError> {
         let ended = self.raw(sql).await;
         self.is_reusable = ended.is_ok();
         ended
@@ -234,20 +236,20 @@ impl Connection {
     pub(in crate::store) async fn inspect<T>(
         &mut self,
         read: impl for<'a> Fn(&'a mut AnyConnection) -> BoxFuture<'a, Result<T, sqlx::Error>>,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, StoreError> {
         let result = timeout(STATEMENT_MAX, read(self.start()?)).await;
         self.finish(result).await
     }
 
     /// Checks whether the server has joined or left a multi-writer cluster.
-    pub(super) async fn check_cluster(&mut self) -> Result<(), Refusal> {
+    pub(super) async fn check_cluster(&mut self) -> Result<(), StoreError> {
         let connector = self.connector.clone();
         let checked = timeout(STATEMENT_MAX, connector.check_cluster(self.start()?)).await;
         self.finish(checked).await.map(drop)
     }
 
     /// Adapts a statement to the route, and starts its transaction if it needs one.
-    async fn enter(&mut self, statement: Statement) -> Result<Statement, Refusal> {
+    async fn enter(&mut self, statement: Statement) -> Result<Statement, StoreError> {
         match self.route {
             Route::Direct => return Ok(statement),
             Route::Pooler => self.begin_behind_pooler().await?,
@@ -257,7 +259,7 @@ impl Connection {
     }
 
     /// Ends the transaction that [`Self::enter`] started, if any.
-    async fn leave<T>(&mut self, result: Result<T, Refusal>) -> Result<T, Refusal> {
+    async fn leave<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if self.route != Route::Pooler || !self.is_reusable {
             return result;
         }
@@ -265,28 +267,28 @@ impl Connection {
             let _closed_on_failure = self.end("ROLLBACK").await;
             return result;
         }
-        match self.end("COMMIT").await.map_err(of_commit) {
+        match self.end("COMMIT").await.map_err(StoreError::of_commit) {
             // To the caller, this is like a connection that fails during a single statement.
-            Err(Refusal::OutcomeUnknown) => Err(UNAVAILABLE),
+            Err(StoreError::MayHaveCommitted) => Err(StoreError::MayHaveRun),
             committed => committed.and(result),
         }
     }
 
-    async fn begin_behind_pooler(&mut self) -> Result<(), Refusal> {
+    async fn begin_behind_pooler(&mut self) -> Result<(), StoreError> {
         let begun = self.raw(self.connector.begin_behind_pooler()).await;
         // A failure after the first of its statements leaves the transaction open.
         self.is_reusable = begun.is_ok();
         begun
     }
 
-    async fn raw(&mut self, sql: &'static str) -> Result<(), Refusal> {
+    async fn raw(&mut self, sql: &'static str) -> Result<(), StoreError> {
         let done = timeout(STATEMENT_MAX, sqlx::raw_sql(sql).execute(self.start()?)).await;
         self.finish(done).await.map(drop)
     }
 
-    fn start(&mut self) -> Result<&mut AnyConnection, Refusal> {
+    fn start(&mut self) -> Result<&mut AnyConnection, StoreError> {
         self.is_reusable = false;
-        let session = self.session.as_mut().ok_or(Refusal::Internal)?;
+        let session = self.session.as_mut().ok_or(StoreError::Internal)?;
         Ok(&mut session.connection)
     }
 
@@ -300,7 +302,7 @@ impl Connection {
     async fn finish<T>(
         &mut self,
         result: Result<Result<T, sqlx::Error>, Elapsed>,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, StoreError> {
         let result = result
             .map_err(|elapsed| sqlx::Error::Io(elapsed.into()))
             .flatten();
@@ -308,17 +310,17 @@ impl Connection {
             .as_ref()
             .is_err_and(|error| is_one_of(error, REVOKED));
         if is_revoked && Box::pin(self.may_have_old_credentials()).await {
-            return Err(DECLINED);
+            return Err(StoreError::Unavailable(Outage::WriteAccess));
         }
 
         if let (Some(kind), Err(error)) = (self.write, &result) {
             self.connector.write_failures().record_error(kind, error);
         }
-        let result = result.map_err(Refusal::from);
+        let result = result.map_err(StoreError::from);
         let is_new = |session: &Session| session.opened_at.elapsed() < DECLINING_AGE_MAX;
         self.is_reusable = match &result {
-            Err(refusal) if may_have_run(refusal) => false,
-            Err(Refusal::Unavailable { .. }) => self.session.as_ref().is_some_and(is_new),
+            Err(StoreError::MayHaveRun) => false,
+            Err(StoreError::Unavailable(_)) => self.session.as_ref().is_some_and(is_new),
             Ok(_) | Err(_) => true,
         };
         if let Some(session) = self.session.as_ref().filter(|_| !self.is_reusable) {

@@ -7,14 +7,15 @@ use flashlock_lock::{AcquireError, LockClient, LockGuard, LockOptions};
 
 use super::{Held, Lock};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
+use crate::domain::busy::BusyCause;
+use crate::store::{Outage, StoreError};
 
 /// The watchdog stops renewing after this time, which exceeds any critical section.
 const HOLD_MAX: Duration = Duration::from_secs(30);
 
 #[async_trait]
 impl Lock for LockClient {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError> {
         let settings = activity.lock.unwrap_or_default();
         let ttl = settings.ttl();
         let hold_max = if settings.watchdog {
@@ -28,15 +29,16 @@ impl Lock for LockClient {
             hold_max,
         });
 
-        let name = activity.key_name().parse().map_err(Refusal::invalid)?;
+        let name = activity
+            .key_name()
+            .parse()
+            .map_err(|error| StoreError::invalid(None, error))?;
         match LockClient::acquire(&client, &name).await {
             Ok(guard) => Ok(Box::new(guard)),
-            Err(AcquireError::Busy) => Err(Refusal::BUSY),
+            Err(AcquireError::Busy) => Err(StoreError::TimedOut(BusyCause::LockWait)),
             Err(error @ (AcquireError::Unavailable(_) | AcquireError::Unknown(_))) => {
                 tracing::warn!(%error, "cannot acquire the lock");
-                Err(Refusal::Unavailable {
-                    server: "the lock server",
-                })
+                Err(StoreError::Unavailable(Outage::LockServer))
             }
         }
     }

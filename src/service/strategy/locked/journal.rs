@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::record::{LockStep, Step};
 use super::{Held, Lock, seeded_bug};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
+use crate::store::StoreError;
 use crate::strategy::Flaw;
 
 /// Even with a shorter wait, a lock makes one request, which may take this long.
@@ -107,7 +107,7 @@ pub(crate) struct Journaled<L> {
 
 #[async_trait]
 impl<L: Lock> Lock for Journaled<L> {
-    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, Refusal> {
+    async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError> {
         let Some(journal) = &self.journal else {
             return self.lock.acquire(activity).await;
         };

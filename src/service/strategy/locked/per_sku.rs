@@ -7,9 +7,8 @@ use futures::future::join_all;
 
 use super::{Held, Lock, fence_and_read};
 use crate::domain::activity::{Activity, Guard, LockTerms, Sku, sku_lock_id};
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::store::{FencedRows, Store};
+use crate::store::{FencedRows, Store, StoreError};
 use crate::strategy::Applied;
 use crate::tally::{time_lock_hold, time_lock_wait};
 
@@ -25,9 +24,9 @@ pub(super) async fn apply(
 ) -> Applied {
     let mut locks = Locks::default();
     let acquired = time_lock_wait(activity.strategy, locks.acquire(source, activity, change)).await;
-    if let Err(refusal) = acquired.and_then(|()| store.claim_tickets()) {
+    if let Err(error) = acquired.and_then(|()| store.claim_tickets()) {
         locks.release_all().await;
-        return Err(refusal);
+        return Err(error);
     }
 
     let critical_section = async {
@@ -49,7 +48,7 @@ impl<'a> Locks<'a> {
         source: &dyn Lock,
         activity: &Activity,
         change: &'a Change<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StoreError> {
         let settings = activity.lock.unwrap_or_default();
         let started = Instant::now();
         let mut request = activity.clone();
@@ -115,7 +114,7 @@ impl<'a> Locks<'a> {
         let mut tx = store.begin().await?;
         let written = tx.write(activity, change, &stock).await?;
         for (sku, &delta) in &written.units {
-            let read = reads.get(sku).ok_or(Refusal::Internal)?;
+            let read = reads.get(sku).ok_or(StoreError::Internal)?;
             tx.write_count(activity, sku, delta, &read.stock, read.write)
                 .await?;
         }

@@ -4,9 +4,8 @@ use async_trait::async_trait;
 
 use super::{Held, Lock, read, write};
 use crate::domain::activity::Activity;
-use crate::domain::error::Refusal;
 use crate::domain::order::Change;
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 use crate::strategy::{Applied, Flaw, Strategy};
 
 /// The locked critical section with one bug in it.
@@ -40,7 +39,7 @@ impl<L: Lock> Strategy for WithBug<L> {
             lock.release_real().await;
         }
 
-        let result: Result<_, Refusal> = async {
+        let result: Result<_, StoreError> = async {
             let mut read = read(store, activity, &lock).await?;
             read.stock.skus = stale_counts.unwrap_or(read.stock.skus);
             write(store, activity, change, &read, &lock).await

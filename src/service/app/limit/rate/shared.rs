@@ -10,8 +10,7 @@ use super::Decision;
 use crate::app::batch::Batcher;
 use crate::app::timer::Timer;
 use crate::domain::activity::Rate;
-use crate::domain::error::Refusal;
-use crate::gate::Redis;
+use crate::gate::{GateError, Redis};
 use crate::metric;
 
 const BATCH_SIZE: usize = 256;
@@ -25,8 +24,8 @@ static SCRIPT: LazyLock<Script> =
 #[derive(Debug)]
 pub(super) struct SharedBuckets {
     key_prefix: String,
-    /// Each request is the keys of its buckets.
-    requests: Batcher<Vec<String>, Decision>,
+    /// Each request is the keys of its buckets. Without Redis, it has no decision.
+    requests: Batcher<Vec<String>, Option<Decision>>,
 }
 
 /// Calls the script. After a failure, no request waits for Redis until a probe has succeeded.
@@ -41,7 +40,14 @@ impl SharedBuckets {
         Self {
             key_prefix: format!("flashlock:{{{activity}}}:rate:{limit}:"),
             requests: Batcher::new("rate_limit", BATCH_SIZE, WORKERS, move |requests| {
-                Arc::clone(&client).decide(rate, requests)
+                let client = Arc::clone(&client);
+                async move {
+                    let count = requests.len();
+                    Ok(match client.decide(rate, requests).await {
+                        Some(decisions) => decisions.into_iter().map(Some).collect(),
+                        None => vec![None; count],
+                    })
+                }
             }),
         }
     }
@@ -52,7 +58,7 @@ impl SharedBuckets {
         let keys = names
             .iter()
             .map(|name| format!("{}{name}", self.key_prefix));
-        let decision = self.requests.submit(keys.collect()).await.ok();
+        let decision = self.requests.submit(keys.collect()).await.ok().flatten();
         if decision.is_none() {
             metrics::counter!(metric::RATE_LIMIT_FALLBACKS).increment(1);
         }
@@ -73,22 +79,22 @@ impl Client {
         self: Arc<Self>,
         rate: Rate,
         requests: Vec<Vec<String>>,
-    ) -> Result<Vec<Decision>, Refusal> {
+    ) -> Option<Vec<Decision>> {
         if !self.has_failed.load(Ordering::Relaxed) {
-            return self.call(rate, requests).await;
+            return self.call(rate, requests).await.ok();
         }
         if !self.next_probe.is_pending() {
             self.next_probe.set(PROBE_INTERVAL);
             tokio::spawn(self.call(rate, requests));
         }
-        Err(Refusal::Unavailable { server: "Redis" })
+        None
     }
 
     async fn call(
         self: Arc<Self>,
         rate: Rate,
         requests: Vec<Vec<String>>,
-    ) -> Result<Vec<Decision>, Refusal> {
+    ) -> Result<Vec<Decision>, GateError> {
         let mut call = SCRIPT.prepare_invoke();
         call.arg(rate.rate_per_s).arg(rate.burst);
         for keys in &requests {

@@ -16,8 +16,9 @@ use crate::app::limit::concurrency::Limits;
 use crate::app::lock;
 use crate::app::waiting::caller::Caller;
 use crate::app::waiting::line::{Entry, Line, LockTurns};
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::store::{Places, Tickets, Workload};
+use crate::store::{Places, StoreError, Tickets, Workload};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// The longest wait for a row lock or a write permit.
@@ -110,13 +111,13 @@ impl Database {
         }
     }
 
-    async fn statement(&self) -> Result<(), Refusal> {
+    async fn statement(&self) -> Result<(), StoreError> {
         let _place = self.places.take().await?;
         self.round_trip().await;
         Ok(())
     }
 
-    async fn read_twice(self, batch: Vec<()>) -> Result<Vec<()>, Refusal> {
+    async fn read_twice(self, batch: Vec<()>) -> Result<Vec<()>, StoreError> {
         self.statement().await?;
         self.statement().await.map(|()| batch)
     }
@@ -125,7 +126,7 @@ impl Database {
         self,
         rows: Arc<Rows>,
         batch: Vec<Entry<usize>>,
-    ) -> Result<Vec<Option<()>>, Refusal> {
+    ) -> Result<Vec<Option<()>>, StoreError> {
         let tickets = Tickets(batch.iter().map(|it| it.ticket.clone()).collect());
         let last_deadline = tickets.last_deadline().unwrap();
         let mut began = None;
@@ -136,7 +137,7 @@ impl Database {
                 acquired
                     .ok()
                     .filter(|_| tickets.claim_all())
-                    .ok_or(Refusal::BUSY)?,
+                    .ok_or(StoreError::TimedOut(BusyCause::QueueWait))?,
             );
             began = Some(Instant::now());
         }
@@ -149,12 +150,12 @@ impl Database {
             .await?;
         let _place = self.places.take().await?;
         if !tickets.claim_all() {
-            return Err(Refusal::BUSY);
+            return Err(StoreError::TimedOut(BusyCause::QueueWait));
         }
         let began = began.unwrap_or_else(Instant::now);
         if rows.is_blocked {
             sleep(LOCK_TIMEOUT).await;
-            return Err(Refusal::BUSY);
+            return Err(StoreError::TimedOut(BusyCause::QueueWait));
         }
         self.round_trip().await;
 
@@ -254,12 +255,14 @@ impl Sale {
         let can_skip =
             lock(&self.checked_at).is_some_and(|at| at.elapsed() < SECOND || places.are_taken());
         if !can_skip || self.sold() == setup.stock {
-            caller.wait_for(pin!(self.prechecks.submit(()))).await?;
+            caller
+                .wait_for(pin!(self.prechecks.submit(()).map(|it| Ok(it?))))
+                .await?;
         }
         let room = self
             .limits
             .enter(|| self.line.patience(self.sells_out_in()))
-            .map(|it| it.ok_or(Refusal::BUSY));
+            .map(|it| it.ok_or(BusyCause::QueueFull.into()));
         let _room = caller.wait_for(pin!(room)).await?;
         let _place = Arc::clone(&self.line).reach_head(caller.arrived).await?;
         if self.sold() == setup.stock {
@@ -272,7 +275,7 @@ impl Sale {
     }
 
     /// A payment reads its order, and then writes.
-    pub(crate) async fn pay(&self) -> Result<(), Refusal> {
+    pub(crate) async fn pay(&self) -> Result<(), StoreError> {
         self.database.statement().await?;
         let _permit = self
             .database

@@ -138,6 +138,7 @@ outcome-activity-ended = Sale ended
 outcome-activity-paused = Sale paused
 outcome-limited = Rate-limited
 outcome-busy = Busy
+outcome-with-cause = { $name }: { $cause }
 outcome-conflict = Write conflict
 outcome-unavailable = Server unavailable
 outcome-outcome-unknown = Outcome unknown

@@ -138,6 +138,7 @@ outcome-activity-ended = 活动已结束
 outcome-activity-paused = 活动已暂停
 outcome-limited = 被限流
 outcome-busy = 服务繁忙
+outcome-with-cause = { $name }：{ $cause }
 outcome-conflict = 写入冲突
 outcome-unavailable = 依赖服务不可用
 outcome-outcome-unknown = 结果未知
