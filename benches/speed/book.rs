@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flashlock_service::domain::activity::Activity;
-use flashlock_service::domain::order::{Change, Line, NewOrder, OrderId};
-use flashlock_service::store::Store;
+use flashlock_service::domain::order::{Change, Line, NewOrder, OrderId, Verdict};
+use flashlock_service::store::{Session, Store};
 use flashlock_service::strategy::Strategy;
 use flashlock_service::strategy::db_conditional_update::ConditionalUpdate;
 use serde_json::json;
@@ -96,9 +96,9 @@ pub async fn store_rate(store: &Store, activity: &Activity) -> Outcome<f64> {
             .map(|_| new_order(activity))
             .collect::<Outcome<_>>()?;
         let written = ConditionalUpdate
-            .apply(store, activity, &Change::Book(&orders))
+            .apply(&Session::unlimited(store), activity, &Change::Book(&orders))
             .await?;
-        booked += written.iter().flatten().count();
+        booked += written.iter().filter_map(Verdict::order).count();
     }
     Ok(booked as f64 / started.elapsed().as_secs_f64())
 }

@@ -17,9 +17,9 @@ use self::redis_counter::{Counter, Decrement};
 use crate::domain::activity::Activity;
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder, Order};
+use crate::domain::order::{Change, NewOrder, Order, Verdict};
 use crate::gate::{Admission, Admit, Gate};
-use crate::store::Store;
+use crate::store::{Session, Store};
 use crate::strategy::db_conditional_update::ConditionalUpdate;
 use crate::strategy::db_for_update::ForUpdate;
 use crate::strategy::redis_lua::Lua;
@@ -56,22 +56,23 @@ impl Substitute for Handler {
         activity: &Activity,
         order: &Arc<NewOrder>,
     ) -> Result<Option<Order>, Refusal> {
+        let session = &Session::unlimited(store);
         let change = Change::Book(from_ref(order));
-        let mut booked = match *self {
+        let verdicts = match *self {
             Self::Counter(decrement) => {
                 let redis = servers.redis(activity.strategy)?;
                 return Counter { redis, decrement }
-                    .book(store, activity, order)
+                    .book(session, activity, order)
                     .await;
             }
-            Self::ForUpdate => ForUpdate.apply(store, activity, &change).await?,
-            Self::OneVersionCheck => version_retry::book(store, activity, &change).await?,
+            Self::ForUpdate => ForUpdate.apply(session, activity, &change).await?,
+            Self::OneVersionCheck => version_retry::book(session, activity, &change).await?,
             Self::LeakingGate => {
                 reserve_under_new_id(servers, activity, order).await?;
-                ConditionalUpdate.apply(store, activity, &change).await?
+                ConditionalUpdate.apply(session, activity, &change).await?
             }
         };
-        Ok(booked.pop().flatten())
+        Ok(verdicts.first().and_then(Verdict::order).cloned())
     }
 }
 

@@ -15,14 +15,12 @@ mod cluster;
 mod column;
 mod connector;
 mod correction;
-mod deadline;
 mod dialect;
 mod error;
 mod event;
 mod failed_events;
 mod fence;
 mod gate;
-mod isolation;
 mod ledger;
 mod migration;
 mod movements;
@@ -30,13 +28,14 @@ mod order;
 mod outbox;
 mod page;
 mod payment;
-mod places;
+mod permits;
 mod pool;
 mod primary;
 mod rate;
 mod results;
 mod retention;
 mod script;
+mod session;
 mod settings;
 mod standby;
 mod stock;
@@ -78,16 +77,17 @@ pub(crate) use migration::OpenError;
 pub(crate) use movements::{Movement, Movements};
 pub(crate) use order::OrdersOf;
 pub(crate) use outbox::{ClaimedEvent, DeadLetter, EVENT_LEASE, Event, REJECTIONS_MAX};
+use page::Plan;
 pub(crate) use payment::{LockedOrders, OrderPayment, Paid, PaymentOutcome, Refund};
-#[cfg(test)]
-pub(crate) use places::Places;
-pub(crate) use places::Workload;
+pub use permits::{BatchPermit, Lane};
+pub(crate) use permits::{Permits, Workload};
 use pool::Pool;
 pub use pool::STATEMENT_MAX;
 pub(crate) use primary::Layout;
 pub use primary::Role;
 pub(crate) use results::{Record, RecordUpdate, ShareId, StoredRecord};
 pub use script::Literal;
+pub use session::Session;
 pub(crate) use settings::READER_VERSION;
 use sqlx::AnyConnection;
 use sqlx::any::AnyRow;
@@ -112,15 +112,6 @@ pub struct Store {
     /// SQLite allows one writer. Writers queue here, because SQLite's own busy handler is unfair.
     writer: Arc<Semaphore>,
     long_scans: Arc<Semaphore>,
-    reports: Arc<Semaphore>,
-    lists: Arc<Semaphore>,
-    reader: Option<isolation::Reader>,
-    /// A `SET LOCAL` that precedes each read.
-    read_settings: Option<&'static str>,
-    workload: Option<Workload>,
-    tickets: Tickets,
-    /// Whether this handle books orders after `closes_at`.
-    ignores_closing_time: bool,
     unreadable: Arc<Reports>,
     /// False for a PostgreSQL database with a legacy encoding, which no session or column can
     /// override.
@@ -156,13 +147,6 @@ impl Store {
             pool,
             writer: Arc::new(Semaphore::new(1)),
             long_scans: Arc::new(books::long_scan_permits(connections_max)),
-            reports: Arc::new(isolation::report_permits(connections_max)),
-            lists: Arc::new(isolation::list_permits(connections_max)),
-            reader: None,
-            read_settings: None,
-            workload: None,
-            tickets: Tickets::default(),
-            ignores_closing_time: false,
             unreadable: Arc::default(),
             stores_unicode,
         })
@@ -178,13 +162,8 @@ impl Store {
         self.dialect.is_mysql_family() && self.connector().multi_writer().is_none()
     }
 
-    /// Returns a handle for purchases that were accepted in time, which may be booked after
-    /// `closes_at`. Pausing or closing the activity still stops them.
-    pub(crate) fn ignoring_closing_time(&self) -> Self {
-        Self {
-            ignores_closing_time: true,
-            ..self.clone()
-        }
+    pub(crate) fn permits(&self) -> &Permits {
+        &self.pool.permits
     }
 
     /// Returns whether the database's encoding is known to represent `text`.
@@ -213,16 +192,11 @@ impl Store {
 
     /// Pauses the sales of which the database lacks an order that this process has confirmed.
     pub(crate) async fn check_confirmed_orders(&self) -> Result<(), StoreError> {
-        let checked = self.pool.get_after(|connection| {
+        let checked = self.pool.get_after(Lane::Shared, |connection| {
             let confirmed = Arc::clone(&self.pool.confirmed);
             async move { confirmed.check(connection).await }.boxed()
         });
         checked.await.map(drop)
-    }
-
-    /// Fails while the database cannot commit, so that no lock is taken in vain.
-    pub(crate) fn check_writable(&self) -> Result<(), StoreError> {
-        self.pool.check_writable()
     }
 
     /// Reads the server's settings on a connection of the pool. `read` may run twice.
@@ -234,56 +208,42 @@ impl Store {
         + Sync
         + 'static,
     ) -> Result<T, StoreError> {
-        let first = self
-            .pool
-            .get_after(|connection| connection.inspect(read.clone()).boxed());
+        let first = self.pool.get_after(Lane::Shared, |connection| {
+            connection.inspect(read.clone()).boxed()
+        });
         Ok(first.await?.1)
     }
 
     /// Runs a read, or a write that is safe to repeat.
     async fn rows(&self, statement: Statement) -> Result<Vec<AnyRow>, StoreError> {
+        self.rows_in(Lane::Shared, Plan::Any, statement).await
+    }
+
+    async fn rows_in(
+        &self,
+        lane: Lane<'_>,
+        plan: Plan,
+        statement: Statement,
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let read = Repeatable::new(statement)?;
-        let _permit = self.read_permit().await?;
-        let first = self.pool.get_after(|connection| match self.read_settings {
-            None => connection.rows(read.statement()).boxed(),
-            Some(settings) => connection.rows_with(settings, read.statement()).boxed(),
-        });
+        let first = self
+            .pool
+            .get_after(lane, |connection| match (plan, self.dialect) {
+                (Plan::IndexOrder, Dialect::Postgres) => connection
+                    .rows_with("SET LOCAL enable_sort = off", read.statement())
+                    .boxed(),
+                (Plan::IndexOrder | Plan::Any, _) => connection.rows(read.statement()).boxed(),
+            });
         Ok(first.await?.1)
     }
 
-    /// Runs a single write and returns the number of affected rows.
+    /// Runs a single write that belongs to no activity, and returns the number of affected rows.
     async fn execute(&self, statement: Statement) -> Result<u64, StoreError> {
-        if self.dialect != Dialect::Sqlite {
-            let _permit = self.workload_permit().await?;
-            let mut connection = self.pool.get().await?;
-            connection.write = Some(self.write_kind());
-            let changed = connection.execute(statement).await?;
-            connection.confirm_write();
-            return Ok(changed);
-        }
-        let mut tx = self.begin().await?;
-        let changed = tx.execute(statement).await?;
-        tx.commit().await?;
-        Ok(changed)
+        Session::unlimited(self).execute(statement).await
     }
 
-    /// Runs a single write with a `RETURNING` clause on PostgreSQL.
-    async fn execute_returning(
-        &self,
-        kind: WriteKind,
-        statement: Statement,
-    ) -> Result<Vec<AnyRow>, StoreError> {
-        let _permit = self.workload_permit().await?;
-        let mut connection = self.pool.get().await?;
-        connection.write_returning(kind, statement).await
-    }
-
-    /// Returns the kind of this handle's writes, apart from its claims of fences and leases.
-    fn write_kind(&self) -> WriteKind {
-        match self.workload {
-            _ if !self.tickets.0.is_empty() => WriteKind::Purchase,
-            Some(Workload::Payment(_)) => WriteKind::Payment,
-            Some(Workload::Stock(_)) | None => WriteKind::Other,
-        }
+    /// Starts a write transaction that belongs to no activity.
+    pub async fn begin(&self) -> Result<Tx, StoreError> {
+        Session::unlimited(self).begin().await
     }
 }

@@ -36,21 +36,25 @@ pub use substitute::Substitute;
 
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, Order};
+use crate::domain::order::{Change, Verdict};
 pub use crate::domain::strategy::{Family, Feature, Renewal, Server, StrategyKind};
 use crate::gate::Admit;
-use crate::store::{Store, StoreError};
+use crate::store::{Session, StoreError};
 
-/// The orders that a critical section wrote, with `None` for each purchase that it left out.
-/// `Conflict` means that it lost a race and wrote nothing.
-pub type Applied = Result<Vec<Option<Order>>, StoreError>;
+/// A verdict for each purchase or payment of a change, or for each order that it has closed.
+pub type Applied = Result<Vec<Verdict>, StoreError>;
 
 /// A method of concurrency control. Every change to the stock goes through it.
 #[async_trait]
 pub trait Strategy: Debug + Send + Sync {
     /// Reads the stock, checks the change against it, and commits the orders and the new stock in
     /// one transaction.
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied;
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied;
 }
 
 /// Fails unless the service was started with `--allow-control`, which permits overselling.

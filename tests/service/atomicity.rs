@@ -10,9 +10,9 @@ use flashlock_service::config::{Config, Servers};
 use flashlock_service::domain::activity::{Activity, ActivityState, Guard};
 use flashlock_service::domain::order::{
     Change, CloseReason, Correction, CorrectionKind, Line, NewOrder, Order, OrderId, Payment,
-    RefundedUnits,
+    RefundedUnits, Verdict,
 };
-use flashlock_service::store::{Connector, Store, StoreError};
+use flashlock_service::store::{Connector, Session, Store, StoreError};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
@@ -86,13 +86,11 @@ impl Sale {
 
     /// Opens the strategy anew. `db-buckets` would otherwise reuse a recent read, so that the
     /// statement at a position would depend on the machine's speed.
-    async fn apply(
-        &self,
-        store: &Store,
-        change: Change<'_>,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+    async fn apply(&self, store: &Store, change: Change<'_>) -> Result<Vec<Verdict>, StoreError> {
         let strategy = self.activity.strategy.open(&self.servers).unwrap();
-        strategy.apply(store, &self.activity, &change).await
+        strategy
+            .apply(&Session::unlimited(store), &self.activity, &change)
+            .await
     }
 
     async fn write(&self, store: &Store, write: Write) -> Result<(), StoreError> {
@@ -185,7 +183,7 @@ impl Sweep {
         sale.write(&self.observer, Write::Create).await.unwrap();
         let first = [sale.purchase("ann", &["cup", "tea"])];
         let booking = sale.apply(&self.observer, Change::Book(&first));
-        sale.order = booking.await.unwrap().remove(0);
+        sale.order = booking.await.unwrap()[0].order().cloned();
         if write == Write::Refund {
             sale.write(&self.observer, Write::Pay).await.unwrap();
         }

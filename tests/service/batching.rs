@@ -8,7 +8,7 @@ use flashlock_lab::proxy::Point;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_service::domain::activity::Activity;
 use flashlock_service::domain::order::{Change, CloseReason, Line, NewOrder, OrderId};
-use flashlock_service::store::{Connector, Store, StoreError};
+use flashlock_service::store::{Connector, Session, Store, StoreError};
 use flashlock_service::strategy::Strategy;
 use flashlock_service::strategy::db_conditional_update::ConditionalUpdate;
 use flashlock_service::strategy::db_for_update::ForUpdate;
@@ -50,9 +50,16 @@ impl Batches {
     ) -> Result<Vec<bool>, StoreError> {
         let orders: Vec<_> = purchases.iter().map(|text| self.parse(text)).collect();
         let booked = strategy
-            .apply(&self.store, &self.activity, &Change::Book(&orders))
+            .apply(
+                &Session::unlimited(&self.store),
+                &self.activity,
+                &Change::Book(&orders),
+            )
             .await?;
-        Ok(booked.iter().map(Option::is_some).collect())
+        Ok(booked
+            .iter()
+            .map(|verdict| verdict.order().is_some())
+            .collect())
     }
 
     fn parse(&self, purchase: &str) -> Arc<NewOrder> {
@@ -370,7 +377,8 @@ async fn a_holder_whose_claim_was_lost_in_a_crash_cannot_write() {
 
         // Taking the holder's only connection stops it between its claim and its write.
         let locked = shop.lock_stock(activity).await;
-        let mut holder = pin!(fenced.apply(&store, &batches.activity, change));
+        let session = Session::unlimited(&store);
+        let mut holder = pin!(fenced.apply(&session, &batches.activity, change));
         let take_connection = async {
             eventually("the claim waits", async || {
                 shop.number(LOCK_WAITS).await == 1

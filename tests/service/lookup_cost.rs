@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flashlock_lab::server::postgres::POSTGRES;
 use flashlock_lab::{Lab, Node};
 use flashlock_service::domain::order::{Line, NewOrder, OrderId};
-use flashlock_service::store::{Connector, Store};
+use flashlock_service::store::{Connector, Lane, Store};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -166,7 +166,13 @@ async fn a_lookup_reads_neither_the_whole_sale_nor_a_buyers_earlier_sales() {
             .await
             .unwrap();
         for _ in 0..LOOKUPS {
-            assert!(store.orders_of(SALE, &purchases).await.unwrap().is_empty());
+            assert!(
+                store
+                    .orders_of(Lane::Shared, SALE, &purchases)
+                    .await
+                    .unwrap()
+                    .is_empty()
+            );
         }
         shop.execute(&insert(3000, &format!("'{SALE}'"), "'u' || n", 1000))
             .await;
@@ -177,7 +183,10 @@ async fn a_lookup_reads_neither_the_whole_sale_nor_a_buyers_earlier_sales() {
              SELECT gen_random_uuid(), '{SALE}', buyer, 'CLOSED', '[]', 1000 FROM unnest(ARRAY['new', 'u3000']) buyer"
         )).await;
         for _ in 0..LOOKUPS {
-            let orders = store.orders_of(SALE, &purchases).await.unwrap();
+            let orders = store
+                .orders_of(Lane::Shared, SALE, &purchases)
+                .await
+                .unwrap();
             let mut users = Vec::from_iter(orders.iter().map(|order| order.user_id.to_string()));
             users.sort();
             assert_eq!(users, ["u1", "u2", "u3000"]);

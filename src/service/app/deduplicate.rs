@@ -27,7 +27,7 @@ use crate::domain::activity::{Activity, Sku};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::store::{Stock, Store, StoreError};
+use crate::store::{BatchPermit, Lane, Stock, Store, StoreError};
 
 const BATCH_SIZE: usize = 512;
 /// Purchases skip the pre-check for this long after one has found the activity open and in stock.
@@ -91,7 +91,7 @@ impl Precheck {
                 // A gate is read first, and a slow Redis must not occupy the database's pool.
                 let turn = match reader.gate {
                     Some(_) => None,
-                    None => Some(reader.store.wait_for_turn().await),
+                    None => Some(reader.store.permits().for_batch().await),
                 };
                 move |orders| Arc::clone(&reader).read(turn.clone(), orders)
             }
@@ -117,7 +117,7 @@ impl Precheck {
     pub(crate) fn can_skip(&self, order: &NewOrder) -> bool {
         let saves_a_turn = || {
             self.backlog.is_none()
-                && self.reader.store.is_pool_busy()
+                && self.reader.store.permits().are_taken()
                 && self.last_read().exists()
                 && !self.is_outdated()
         };
@@ -180,18 +180,19 @@ impl Precheck {
 impl Reader {
     async fn read(
         self: Arc<Self>,
-        turn: Option<Store>,
+        turn: Option<BatchPermit>,
         purchases: Vec<Arc<NewOrder>>,
     ) -> Result<Vec<Finding>, StoreError> {
         let reservations = match &self.gate {
             Some(gate) => gate.reservations(&purchases).await,
             None => Vec::new(),
         };
-        let store = match turn {
-            Some(store) => store,
-            None => self.store.wait_for_turn().await,
+        let permit = match turn {
+            Some(permit) => permit,
+            None => self.store.permits().for_batch().await,
         };
-        let stock = store.stock(self.activity).await?;
+        let lane = Lane::Batch(&permit);
+        let stock = self.store.stock_in(lane, self.activity).await?;
         if stock.opens_at != self.opens_at {
             self.is_outdated.store(true, Ordering::Relaxed);
             let finding = || Finding {
@@ -201,7 +202,7 @@ impl Reader {
             return Ok(purchases.iter().map(|_| finding()).collect());
         }
         self.last_read.record(&stock);
-        let orders = self.existing_orders(&store, &purchases, &stock).await?;
+        let orders = self.existing_orders(lane, &purchases, &stock).await?;
 
         self.skip.set(skip_time(&stock));
 
@@ -219,14 +220,14 @@ impl Reader {
     /// or after the sell-out therefore costs just the read of the stock.
     async fn existing_orders(
         &self,
-        store: &Store,
+        lane: Lane<'_>,
         purchases: &[Arc<NewOrder>],
         stock: &Stock,
     ) -> Result<Vec<Order>, StoreError> {
         // The index cannot catch up while a backlog drains, and trying would slow the consumers.
         let backlog = self.gate.as_ref().and_then(|gate| gate.backlog.as_ref());
         if backlog.is_some_and(|backlog| backlog.was_seen()) {
-            return store.orders_of(self.activity, purchases).await;
+            return self.store.orders_of(lane, self.activity, purchases).await;
         }
 
         let mut buyers = self.buyers.lock().await;
@@ -235,7 +236,9 @@ impl Reader {
             .filter_map(|purchase| unavailable_sku(purchase, stock))
             .collect();
         if !unavailable.is_empty() {
-            buyers.refresh(store, stock, &unavailable).await?;
+            buyers
+                .refresh(&self.store, lane, stock, &unavailable)
+                .await?;
         }
 
         let candidates: Vec<_> = purchases
@@ -245,7 +248,7 @@ impl Reader {
             })
             .cloned()
             .collect();
-        store.orders_of(self.activity, &candidates).await
+        self.store.orders_of(lane, self.activity, &candidates).await
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::batch::{Batcher, PerActivity};
-use crate::domain::order::{Order, OrderId};
+use crate::domain::order::{Order, OrderId, Verdict};
 use crate::store::{
     LockedOrders, OrderPayment, Paid, Payment, PaymentOutcome, Rejection, Store, StoreError,
 };
@@ -19,7 +19,7 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 const DEDUCT_ATTEMPTS: u32 = 5;
 
 /// Runs payments through an activity's critical section.
-pub(super) type Deductions = Batcher<(Order, Payment), Option<Order>>;
+pub(super) type Deductions = Batcher<(Order, Payment), Verdict>;
 
 #[derive(Debug)]
 pub(super) struct Payments {
@@ -77,10 +77,12 @@ impl Payments {
         let attempts = async {
             for _ in 0..DEDUCT_ATTEMPTS {
                 let result = match deductions.submit((order.clone(), payment.clone())).await {
-                    Ok(Some(paid)) if paid.is_live() => Ok((PaymentOutcome::Applied, paid)),
-                    Ok(Some(closed)) => Ok((PaymentOutcome::RefundDue, closed)),
+                    Ok(Verdict::Written(paid)) if paid.is_live() => {
+                        Ok((PaymentOutcome::Applied, paid))
+                    }
+                    Ok(Verdict::Written(closed)) => Ok((PaymentOutcome::RefundDue, closed)),
                     // This waits for a locked order, and records a payment that moves no stock.
-                    Ok(None) => self.pay(order.id, payment).await,
+                    Ok(_) => self.pay(order.id, payment).await,
                     Err(error) => Err(error),
                 };
                 if !matches!(result, Err(StoreError::Conflict)) {

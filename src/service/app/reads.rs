@@ -17,7 +17,7 @@ use crate::domain::activity::{Activity, ActivityFilter, ActivityState, Position,
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId};
-use crate::store::{Store, StoreError, Units};
+use crate::store::{Lane, Store, StoreError, Units};
 
 const BATCH_SIZE: usize = 512;
 /// With a second worker, one slow read does not delay all later requests.
@@ -101,8 +101,13 @@ impl Reads {
         after: Option<Uuid>,
         limit: i64,
     ) -> Result<Vec<ActivitySnapshot>, Refusal> {
-        let store = self.store.for_lists();
-        Ok(with_stock(&store, store.activities(filter, after, limit).await?).await?)
+        let store = &self.store;
+        Ok(with_stock(
+            store,
+            Lane::List,
+            store.activities(filter, after, limit).await?,
+        )
+        .await?)
     }
 
     /// Returns a page of the list that has running activities first, and the position of its last
@@ -114,7 +119,7 @@ impl Reads {
         after: Option<Position>,
         page_size: usize,
     ) -> Result<(Vec<ActivitySnapshot>, Option<Position>), Refusal> {
-        let store = self.store.for_lists();
+        let store = &self.store;
         let mut page = store
             .activities_running_first(filter, now, after, page_size + 1)
             .await?;
@@ -123,7 +128,7 @@ impl Reads {
 
         let next = page.last().filter(|_| has_more).map(|(last, _)| *last);
         let activities = page.into_iter().map(|(_, activity)| activity).collect();
-        Ok((with_stock(&store, activities).await?, next))
+        Ok((with_stock(store, Lane::List, activities).await?, next))
     }
 }
 
@@ -136,17 +141,18 @@ async fn read<T>(
 }
 
 async fn snapshot(store: &Store, id: Uuid) -> Result<Arc<ActivitySnapshot>, StoreError> {
-    let mut snapshots = with_stock(store, vec![store.activity(id).await?]).await?;
+    let mut snapshots = with_stock(store, Lane::Shared, vec![store.activity(id).await?]).await?;
     snapshots.pop().map(Arc::new).ok_or(StoreError::Internal)
 }
 
 async fn with_stock(
     store: &Store,
+    lane: Lane<'_>,
     activities: Vec<(Activity, ActivityState)>,
 ) -> Result<Vec<ActivitySnapshot>, StoreError> {
     let ids: Vec<Uuid> = activities.iter().map(|(activity, _)| activity.id).collect();
-    let mut counts = store.stock_counts(&ids).await?;
-    let now = store.now().await?;
+    let mut counts = store.stock_counts(lane, &ids).await?;
+    let now = store.now_in(lane).await?;
 
     let snapshots = activities
         .into_iter()

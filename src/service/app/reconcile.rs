@@ -9,6 +9,7 @@ mod stock;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+pub(super) use stock::AuditState;
 use uuid::Uuid;
 
 use super::App;
@@ -16,7 +17,6 @@ use crate::domain::error::Refusal;
 use crate::domain::order::Correction;
 use crate::gate::{self, Hold};
 use crate::store::Book;
-pub(super) use stock::AuditState;
 
 /// The name of the stock check in alarms and metrics.
 pub(super) const AUDIT_JOB: &str = "stock audit";
@@ -66,7 +66,7 @@ impl App {
             gate: counts,
             holds,
             gate_error,
-            corrections: self.store.for_reports().corrections(id).await?,
+            corrections: self.store.corrections(id).await?,
         })
     }
 

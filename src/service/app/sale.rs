@@ -21,7 +21,7 @@ use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, NewOrder, Order, OrderId, OrderState};
 use crate::gate::{Gate, Queue, shard};
-use crate::store::{Book, Store, Workload};
+use crate::store::{Book, Session, Store};
 use crate::strategy::{Applied, Servers};
 use crate::tally::Recorder;
 
@@ -61,7 +61,7 @@ impl OpenSale {
         recorder: Recorder,
     ) -> Result<Self, Refusal> {
         let activity = Arc::new(activity);
-        let store = store.isolated(Workload::Stock(activity.id));
+        let store = store.clone();
         let limits = Arc::new(Limits::default());
         let gate_client = open_gate(&activity, &store, servers, options, &recorder)?;
         let precheck = Precheck::new(
@@ -126,9 +126,9 @@ impl OpenSale {
         self.writer.apply(change).await
     }
 
-    /// Like [`Self::apply`], but books `orders` through another handle to the database.
-    pub(crate) async fn book_on(&self, store: &Store, orders: &[Arc<NewOrder>]) -> Applied {
-        self.writer.book(store, orders).await
+    /// Like [`Self::apply`], but books `orders` in `session`.
+    pub(crate) async fn book_in(&self, session: &Session<'_>, orders: &[Arc<NewOrder>]) -> Applied {
+        self.writer.book(session, orders).await
     }
 
     /// Returns the queue, if the activity has async booking.

@@ -8,9 +8,9 @@ use uuid::Uuid;
 
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder, Order};
+use crate::domain::order::{Change, NewOrder, Order, Verdict};
 use crate::gate::Redis;
-use crate::store::{Store, StoreError};
+use crate::store::{Session, StoreError};
 use crate::strategy::Applied;
 
 const CHECK_AND_DECREMENT: &str = "
@@ -37,7 +37,7 @@ pub(super) enum Decrement {
 impl Counter {
     pub(super) async fn book(
         mut self,
-        store: &Store,
+        session: &Session<'_>,
         activity: &Activity,
         order: &Arc<NewOrder>,
     ) -> Result<Option<Order>, Refusal> {
@@ -47,15 +47,15 @@ impl Counter {
             return Err(Refusal::SoldOut { sku, left: 0 });
         }
 
-        let booked = book_unchecked(store, activity, order).await;
+        let booked = book_unchecked(session, activity, order).await;
         let may_be_booked = matches!(
             booked.as_deref(),
-            Ok([Some(_)]) | Err(StoreError::MayHaveCommitted)
+            Ok([Verdict::Written(_)]) | Err(StoreError::MayHaveCommitted)
         );
         if !may_be_booked {
             let _left: i64 = self.redis.incr(&key, order.units()).await?;
         }
-        Ok(booked?.pop().flatten())
+        Ok(booked?.first().and_then(Verdict::order).cloned())
     }
 
     /// Takes `units` from the counter, or returns `false` if it has too few.
@@ -82,13 +82,17 @@ impl Counter {
 }
 
 /// Writes the order even if the database has no stock. Its count stops at zero.
-async fn book_unchecked(store: &Store, activity: &Activity, order: &Arc<NewOrder>) -> Applied {
-    let mut stock = store.stock(activity.id).await?;
+async fn book_unchecked(
+    session: &Session<'_>,
+    activity: &Activity,
+    order: &Arc<NewOrder>,
+) -> Applied {
+    let mut stock = session.stock(activity.id).await?;
     for units in stock.skus.values_mut() {
         units.left = i64::MAX;
     }
 
-    let mut tx = store.begin().await?;
+    let mut tx = session.begin().await?;
     let written = tx
         .write(activity, &Change::Book(from_ref(order)), &stock)
         .await?;
@@ -96,5 +100,5 @@ async fn book_unchecked(store: &Store, activity: &Activity, order: &Arc<NewOrder
         let _had_stock = tx.add_stock(activity.id, sku, *delta).await?;
     }
     tx.commit().await?;
-    Ok(written.orders)
+    Ok(written.verdicts)
 }

@@ -3,13 +3,17 @@
 
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{Store, StoreError};
+use crate::store::{Session, StoreError};
 use crate::strategy::Applied;
 
-pub(super) async fn book(store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-    let stock = store.stock(activity.id).await?;
+pub(super) async fn book(
+    session: &Session<'_>,
+    activity: &Activity,
+    change: &Change<'_>,
+) -> Applied {
+    let stock = session.stock(activity.id).await?;
 
-    let mut tx = store.begin().await?;
+    let mut tx = session.begin().await?;
     let written = tx.write(activity, change, &stock).await?;
     for (sku, delta) in &written.units {
         let read = stock.skus.get(sku).ok_or(StoreError::Internal)?;
@@ -21,5 +25,5 @@ pub(super) async fn book(store: &Store, activity: &Activity, change: &Change<'_>
         }
     }
     tx.commit().await?;
-    Ok(written.orders)
+    Ok(written.verdicts)
 }

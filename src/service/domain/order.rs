@@ -74,6 +74,33 @@ pub enum Change<'a> {
     Pay(&'a [(Order, Payment)]),
 }
 
+/// What a critical section did with one purchase, payment or closing.
+#[derive(Debug, Clone)]
+pub enum Verdict {
+    /// The change is committed, and this is the order afterwards.
+    Written(Order),
+    /// The purchase was withdrawn, or reached its deadline, before the transaction began.
+    Expired,
+    /// The stock did not cover the purchase.
+    SoldOut,
+    /// The order exists already, or its user has another.
+    Duplicate,
+    /// Another transaction was faster, or has locked the order.
+    Conflict,
+    /// The activity does not sell now.
+    NotSelling,
+}
+
+impl Verdict {
+    /// Returns the order, if it was written.
+    pub fn order(&self) -> Option<&Order> {
+        match self {
+            Self::Written(order) => Some(order),
+            _ => None,
+        }
+    }
+}
+
 impl Change<'_> {
     /// Returns the SKUs whose stock the change may move.
     pub fn skus(&self) -> BTreeSet<&Sku> {

@@ -38,11 +38,7 @@ pub(super) async fn list(
     State(app): AppState,
     Query(query): Query<PageQuery<Uuid>>,
 ) -> Result<Json<Page<DeadLetter>>, Refusal> {
-    let letters = app
-        .store
-        .for_reports()
-        .dead_letters(query.cursor, query.limit()?)
-        .await?;
+    let letters = app.store.dead_letters(query.cursor, query.limit()?).await?;
     Ok(Json(query.page(letters, |letter| letter.id.to_string())))
 }
 

@@ -27,11 +27,7 @@ pub(super) async fn read(
     Query(query): Query<PageQuery<String>>,
 ) -> Result<Json<Page<LedgerEntry>>, Refusal> {
     let after = query.position(LedgerPosition::parse)?;
-    let entries = app
-        .store
-        .for_reports()
-        .ledger(id, after, query.limit()?)
-        .await?;
+    let entries = app.store.ledger(id, after, query.limit()?).await?;
     Ok(Json(
         query.page(entries, |entry| entry.position.to_string()),
     ))

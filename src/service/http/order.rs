@@ -205,7 +205,6 @@ pub(super) async fn list_by_activity(
 ) -> Result<Json<Page<Order>>, Refusal> {
     let orders = app
         .store
-        .for_reports()
         .orders(
             OrdersOf::Activity(activity),
             query.position(parse_sort_key)?,
@@ -285,11 +284,7 @@ pub(super) async fn search(
         ));
     }
     let prefix = short_id.to_lowercase();
-    let mut orders = app
-        .store
-        .for_reports()
-        .orders_by_prefix(&prefix, MATCHES_MAX)
-        .await?;
+    let mut orders = app.store.orders_by_prefix(&prefix, MATCHES_MAX).await?;
     let room = MATCHES_MAX as usize - orders.len();
     let mut stuck = app.stuck_orders(&prefix, room).await?;
     stuck.retain(|order| orders.iter().all(|stored| stored.id != order.id));

@@ -134,11 +134,7 @@ pub(super) async fn list_refunds(
     State(app): AppState,
     Query(query): Query<PageQuery<Uuid>>,
 ) -> Result<Json<Page<Refund>>, Refusal> {
-    let refunds = app
-        .store
-        .for_reports()
-        .refunds(query.cursor, query.limit()?)
-        .await?;
+    let refunds = app.store.refunds(query.cursor, query.limit()?).await?;
     Ok(Json(query.page(refunds, |refund| refund.id.to_string())))
 }
 

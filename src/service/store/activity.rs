@@ -13,7 +13,9 @@ use uuid::Uuid;
 
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::{READER_VERSION, Settings, check_reader_version};
-use super::{Decoder, Dialect, Statement, Store, Tx, Workload, json, parse, text, time};
+use super::{
+    Decoder, Dialect, Lane, Plan, Session, Statement, Store, Tx, Workload, json, parse, text, time,
+};
 use crate::domain::activity::{Activity, ActivityState};
 use crate::domain::strategy::StrategyKind;
 use crate::store::{Rejection, StoreError};
@@ -44,8 +46,12 @@ pub(crate) struct Watched {
 impl Store {
     /// Returns the database's current time.
     pub async fn now(&self) -> Result<Timestamp, StoreError> {
+        self.now_in(Lane::Shared).await
+    }
+
+    pub(crate) async fn now_in(&self, lane: Lane<'_>) -> Result<Timestamp, StoreError> {
         let rows = self
-            .rows(self.dialect.sql("SELECT {now} AS now_ms"))
+            .rows_in(lane, Plan::Any, self.dialect.sql("SELECT {now} AS now_ms"))
             .await?;
         Ok(time(rows.first().ok_or(StoreError::Internal)?, "now_ms")?)
     }
@@ -82,7 +88,9 @@ impl Store {
     }
 
     async fn insert_activity(&self, activity: &Activity) -> Result<(), StoreError> {
-        let mut tx = self.isolated(Workload::Stock(activity.id)).begin().await?;
+        let mut tx = Session::new(self, Workload::Stock(activity.id))
+            .begin()
+            .await?;
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, \
@@ -131,11 +139,19 @@ impl Store {
 
     /// Returns an activity's settings, with its initial stock, and its state.
     pub async fn activity(&self, id: Uuid) -> Result<(Activity, ActivityState), StoreError> {
+        self.activity_in(Lane::Shared, id).await
+    }
+
+    pub(super) async fn activity_in(
+        &self,
+        lane: Lane<'_>,
+        id: Uuid,
+    ) -> Result<(Activity, ActivityState), StoreError> {
         let select = self
             .dialect
             .sql(&format!("SELECT {COLUMNS} FROM activity WHERE id = ?"));
         let row = self
-            .rows(select.bind(id.to_string()))
+            .rows_in(lane, Plan::Any, select.bind(id.to_string()))
             .await?
             .pop()
             .ok_or(Rejection::NotFound("activity"))?;
@@ -165,7 +181,7 @@ impl Store {
                 "UPDATE activity SET state = ?, has_lost_orders = 0 WHERE id = ? AND state <> 'CLOSED'"
             }
         });
-        let mut tx = self.isolated(Workload::Stock(id)).begin().await?;
+        let mut tx = Session::new(self, Workload::Stock(id)).begin().await?;
         let is_updated = tx
             .update_activity(id, update.bind(state.to_string()).bind(id.to_string()))
             .await?;
@@ -225,7 +241,7 @@ impl Store {
             "UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL \
              AND (state = 'CLOSED' OR closes_at <= {now})",
         );
-        self.isolated(Workload::Stock(id))
+        Session::new(self, Workload::Stock(id))
             .execute(update.bind(id.to_string()))
             .await
             .map(drop)

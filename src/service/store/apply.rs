@@ -5,13 +5,13 @@ use std::sync::Arc;
 use super::booking::BookingBatch;
 use super::stock::StockWrite;
 use super::transaction::Commit;
-use super::{Dialect, Stock, Store, TRANSACTION_MAX, Tx};
+use super::{Dialect, Session, Stock, TRANSACTION_MAX, Tx};
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::busy::BusyCause;
-use crate::domain::order::{Change, NewOrder, Order};
+use crate::domain::order::{Change, NewOrder, Verdict};
 use crate::store::StoreError;
 
-impl Store {
+impl Session<'_> {
     /// Does what `Tx::apply` does, and commits.
     ///
     /// A booking is one request that commits by itself, so it holds no row lock across a round trip,
@@ -23,13 +23,14 @@ impl Store {
         change: &Change<'_>,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
-        let Some(purchases) = as_one_request(self.dialect, self.uses_scripts(), change, write)
+    ) -> Result<Vec<Verdict>, StoreError> {
+        let Some(purchases) =
+            as_one_request(self.store.dialect, self.store.uses_scripts(), change, write)
         else {
             let tx = self.begin().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         };
-        if self.dialect.is_mysql_family() {
+        if self.store.dialect.is_mysql_family() {
             let tx = self.begin_with_script().await?;
             return tx.apply_and_commit(activity, change, stock, write).await;
         }
@@ -39,14 +40,14 @@ impl Store {
             .iter()
             .all(|it| stock.short_of(&it.lines).is_some())
         {
-            return Ok(vec![None; purchases.len()]);
+            return Ok(vec![Verdict::SoldOut; purchases.len()]);
         }
 
-        let _permit = self.workload_permit().await?;
-        let mut connection = self.pool.get().await?;
+        let _permit = self.write_permit().await?;
+        let mut connection = self.connection().await?;
         let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
         if batch.is_empty() {
-            return Ok(batch.orders);
+            return Ok(batch.verdicts);
         }
         let statement = batch.statement(write, Commit::Auto, self.ignores_closing_time);
         if stock.asked_at.elapsed() > TRANSACTION_MAX {
@@ -76,7 +77,7 @@ impl Tx {
         change: &Change<'_>,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+    ) -> Result<Vec<Verdict>, StoreError> {
         if let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write) {
             let batch = self.allocate(activity, purchases, stock)?;
             if self.uses_scripts {
@@ -92,7 +93,7 @@ impl Tx {
         for (sku, &delta) in &written.units {
             self.write_count(activity, sku, delta, stock, write).await?;
         }
-        Ok(written.orders)
+        Ok(written.verdicts)
     }
 
     /// Does what [`Self::apply`] does, and commits. On MariaDB and MySQL, a booking and its commit
@@ -103,7 +104,7 @@ impl Tx {
         change: &Change<'_>,
         stock: &Stock,
         write: StockWrite,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+    ) -> Result<Vec<Verdict>, StoreError> {
         if self.uses_scripts
             && let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write)
         {
@@ -113,9 +114,9 @@ impl Tx {
                 .await;
         }
 
-        let orders = self.apply(activity, change, stock, write).await?;
+        let verdicts = self.apply(activity, change, stock, write).await?;
         self.commit().await?;
-        Ok(orders)
+        Ok(verdicts)
     }
 
     /// Allocates stock to purchases, and makes this transaction their booking.

@@ -22,7 +22,7 @@ use super::ticket::Tickets;
 use super::transaction::Commit;
 use super::{Stock, TRANSACTION_MAX};
 use crate::domain::activity::{Activity, Deduct};
-use crate::domain::order::{NewOrder, Order, Transition};
+use crate::domain::order::{NewOrder, Order, Transition, Verdict};
 use crate::store::StoreError;
 
 /// No idle transaction timeout stops a process that pauses just before a request that commits by
@@ -35,8 +35,8 @@ pub(super) struct BookingBatch<'a> {
     deduct: Deduct,
     stock: &'a Stock,
     pay_deadline: Timestamp,
-    /// One entry per purchase, with `None` if it was left out.
-    pub orders: Vec<Option<Order>>,
+    /// One for each purchase.
+    pub verdicts: Vec<Verdict>,
 }
 
 impl<'a> BookingBatch<'a> {
@@ -52,51 +52,56 @@ impl<'a> BookingBatch<'a> {
         let pay_deadline = stock.now + SignedDuration::from_secs(activity.pay_window_s);
         let mut remaining = stock.clone();
         let mut users = HashSet::with_capacity(purchases.len());
-        let mut orders = Vec::with_capacity(purchases.len());
+        let mut verdicts = Vec::with_capacity(purchases.len());
 
         for (index, purchase) in purchases.iter().enumerate() {
-            if !tickets.claim(index)
-                || remaining.short_of(&purchase.lines).is_some()
-                || !users.insert(&purchase.user)
-            {
-                orders.push(None);
-                continue;
-            }
-            remaining.record(Transition::Book, activity.deduct, &purchase.lines);
-            orders.push(Some(Order {
-                pay_deadline: Some(pay_deadline),
-                ..purchase.into_order(Transition::Book.target(), stock.now)
-            }));
+            verdicts.push(if !tickets.claim(index) {
+                Verdict::Expired
+            } else if remaining.short_of(&purchase.lines).is_some() {
+                Verdict::SoldOut
+            } else if !users.insert(&purchase.user) {
+                Verdict::Duplicate
+            } else {
+                remaining.record(Transition::Book, activity.deduct, &purchase.lines);
+                Verdict::Written(Order {
+                    pay_deadline: Some(pay_deadline),
+                    ..purchase.into_order(Transition::Book.target(), stock.now)
+                })
+            });
         }
         Ok(Self {
             activity: activity.id,
             deduct: activity.deduct,
             stock,
             pay_deadline,
-            orders,
+            verdicts,
         })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.orders.iter().all(Option::is_none)
+        self.verdicts
+            .iter()
+            .all(|verdict| verdict.order().is_none())
     }
 }
 
 /// Sorts orders for an insert. A fixed order prevents deadlocks between batches that contain the
 /// same users.
-pub(super) fn in_insertion_order(orders: &[Option<Order>]) -> Vec<&Order> {
-    let mut sorted: Vec<&Order> = orders.iter().flatten().collect();
+pub(super) fn in_insertion_order(verdicts: &[Verdict]) -> Vec<&Order> {
+    let mut sorted: Vec<&Order> = verdicts.iter().filter_map(Verdict::order).collect();
     sorted.sort_by_key(|order| &order.user_id);
     sorted
 }
 
-/// Replaces each order with `None` unless its purchase id is in `inserted`.
-pub(super) fn keep_inserted(
-    mut orders: Vec<Option<Order>>,
-    inserted: &HashSet<Uuid>,
-) -> Vec<Option<Order>> {
-    for order in &mut orders {
-        order.take_if(|order| !inserted.contains(&order.id.purchase));
+/// Marks each order as a duplicate unless its purchase id is in `inserted`.
+pub(super) fn keep_inserted(mut verdicts: Vec<Verdict>, inserted: &HashSet<Uuid>) -> Vec<Verdict> {
+    for verdict in &mut verdicts {
+        if verdict
+            .order()
+            .is_some_and(|order| !inserted.contains(&order.id.purchase))
+        {
+            *verdict = Verdict::Duplicate;
+        }
     }
-    orders
+    verdicts
 }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::bucket::AVAILABLE;
-use super::{Decoder, Dialect, Statement, Store, json, parse, text};
+use super::{Decoder, Dialect, Lane, Plan, Statement, Store, json, parse, text};
 use crate::domain::activity::Sku;
 use crate::domain::busy::BusyCause;
 use crate::domain::order::Line;
@@ -137,7 +137,9 @@ impl<'a> Scan<'a> {
         if dialect.is_mysql_family() {
             let estimate = "SELECT CAST(COALESCE(MAX(table_rows), 0) AS SIGNED) FROM information_schema.tables \
                 WHERE table_schema = DATABASE() AND table_name = 'orders'";
-            let rows = store.for_reports().rows(dialect.sql(estimate)).await?;
+            let rows = store
+                .rows_in(Lane::Report, Plan::Any, dialect.sql(estimate))
+                .await?;
             let table_rows: i64 = rows.first().ok_or(StoreError::Internal)?.try_get(0)?;
             if scan.exceeds(table_rows / ROWS_PER_LOOKUP).await? {
                 scan.access = Access::Table;
@@ -191,12 +193,12 @@ impl<'a> Scan<'a> {
     async fn rows(&self, select: Statement) -> Result<Vec<AnyRow>, StoreError> {
         let store = self.store;
         if self.access == Access::Short {
-            return store.for_reports().rows(select).await;
+            return store.rows_in(Lane::Report, Plan::Any, select).await;
         }
 
-        let turn = timeout(LONG_SCAN_TIMEOUT, store.long_scans.acquire()).await;
-        let _turn = turn.map_err(|_elapsed| StoreError::TimedOut(BusyCause::ConnectionWait))?;
-        let connection = store.pool.get().await?;
+        let permit = timeout(LONG_SCAN_TIMEOUT, store.long_scans.acquire()).await;
+        let _permit = permit.map_err(|_elapsed| StoreError::TimedOut(BusyCause::ConnectionWait))?;
+        let connection = store.pool.get(Lane::Shared).await?;
         connection
             .long_read(long_scan_settings(store.dialect), select, LONG_SCAN_TIMEOUT)
             .await

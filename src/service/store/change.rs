@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use uuid::Uuid;
 
-use super::{Store, Tx, Workload, parse, time_or_null};
+use super::{Session, Store, Tx, Workload, parse, time_or_null};
 use crate::store::{Rejection, StoreError};
 
 /// Identifies one change request.
@@ -70,8 +70,7 @@ impl Store {
             .bind(key.activity.to_string())
             .bind(key.id.to_string())
             .bind(key.fingerprint.to_string());
-        match self
-            .isolated(Workload::Stock(key.activity))
+        match Session::new(self, Workload::Stock(key.activity))
             .execute(insert)
             .await
         {
@@ -92,7 +91,9 @@ impl Store {
         name: Option<&str>,
         times: NewTimes,
     ) -> Result<bool, StoreError> {
-        let mut tx = self.isolated(Workload::Stock(key.activity)).begin().await?;
+        let mut tx = Session::new(self, Workload::Stock(key.activity))
+            .begin()
+            .await?;
         let mark = "UPDATE activity_change SET applied_at = {now} WHERE activity_id = ? AND id = \
             ? AND applied_at IS NULL";
         let mark = self

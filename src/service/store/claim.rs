@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use sqlx::any::AnyRow;
 
-use super::{Dialect, Store, WriteKind, text};
+use super::{Dialect, Session, Store, WriteKind, text};
 use crate::store::StoreError;
 
 /// A table whose rows become due at a stored time.
@@ -59,7 +59,7 @@ impl Store {
                  leased AS ({lease} WHERE id = ANY (ARRAY(SELECT id FROM due))) \
                  SELECT {columns} FROM due"
             );
-            return self
+            return Session::unlimited(self)
                 .execute_returning(WriteKind::Lease, self.dialect.sql(&claim).bind(limit))
                 .await;
         }

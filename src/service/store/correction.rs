@@ -4,7 +4,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::{Decoder, Statement, Store, Tx, bind_all, parse, placeholders, time};
+use super::{Decoder, Lane, Plan, Statement, Store, Tx, bind_all, parse, placeholders, time};
 use crate::domain::activity::Sku;
 use crate::domain::order::Correction;
 use crate::store::StoreError;
@@ -40,7 +40,11 @@ impl Store {
              LIMIT 100"
         );
         let rows = self
-            .rows(self.dialect.sql(select).bind(activity.to_string()))
+            .rows_in(
+                Lane::Report,
+                Plan::Any,
+                self.dialect.sql(select).bind(activity.to_string()),
+            )
             .await?;
         Ok(self.decode_readable(&CORRECTION, &rows))
     }
@@ -58,7 +62,9 @@ impl Store {
              WHERE kind = 'stock' AND became = 0 AND activity_id IN ({})",
             placeholders(activities.len())
         ));
-        let rows = self.rows(bind_all(select, activities)).await?;
+        let rows = self
+            .rows_in(Lane::Report, Plan::Any, bind_all(select, activities))
+            .await?;
         Ok(self.decode_readable(&ACTIVITY_ID, &rows))
     }
 

@@ -14,7 +14,7 @@ use super::settings::READER_VERSION;
 use super::stock::{COLUMNS, StockWrite, decode_stock};
 use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
 use super::write_failures::WriteKind;
-use super::{Dialect, Fence, Statement, Stock, Store, Template};
+use super::{Dialect, Fence, Plan, Session, Statement, Stock, Template};
 use crate::domain::activity::Sku;
 use crate::store::StoreError;
 
@@ -87,13 +87,13 @@ fn is_newest(token: &str, nonce: &str) -> String {
     format!("(fence < {token} OR (fence = {token} AND fence_nonce = {nonce}))")
 }
 
-impl Store {
+impl Session<'_> {
     async fn claim_durably(
         &self,
         rows: FencedRows<'_>,
         token: Option<i64>,
     ) -> Result<Stock, StoreError> {
-        let claim = self.dialect.sql(&format!(
+        let claim = self.store.dialect.sql(&format!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
              WHERE fence < {NEW_TOKEN} AND {}",
             rows.condition()
@@ -104,7 +104,7 @@ impl Store {
         if tx.execute(rows.bind(claim.bind(token).bind(token))).await? == 0 {
             return Err(StoreError::Conflict);
         }
-        let stock = decode_stock(&tx.rows(rows.select(self.dialect)).await?, tx.begun)?;
+        let stock = decode_stock(&tx.rows(rows.select(self.store.dialect)).await?, tx.begun)?;
         tx.commit().await?;
         Ok(stock)
     }
@@ -128,13 +128,13 @@ impl Store {
              WHERE {condition} AND {}",
             is_newest(&token, &nonce.to_string())
         ));
-        let select = self.dialect.render(&select_stock());
+        let select = self.store.dialect.render(&select_stock());
         script.push(format_args!("{select} WHERE {condition}"));
         script.push_commit();
 
         let asked_at = Instant::now();
-        let _permit = self.workload_permit().await?;
-        let claim = self.pool.get_after(|connection| {
+        let _permit = self.write_permit().await?;
+        let claim = self.store.pool.get_after(self.lane, |connection| {
             let script = script.clone();
             async move {
                 connection.write = Some(WriteKind::FenceClaim);
@@ -189,10 +189,10 @@ impl Store {
                  set_config('synchronous_commit', 'off', TRUE) {AUTOCOMMIT}"
             )
         });
-        if self.uses_scripts() {
+        if self.store.uses_scripts() {
             return self.claim_with_script(rows, token).await;
         }
-        if self.dialect != Dialect::Postgres {
+        if self.store.dialect != Dialect::Postgres {
             return Ok(StockRead {
                 stock: self.claim_durably(rows, token).await?,
                 write: StockWrite::Fenced { nonce: None },
@@ -202,14 +202,14 @@ impl Store {
         let asked_at = Instant::now();
         let nonce: i64 = rand::random();
         let claim = CLAIM
-            .sql(self.dialect)
+            .sql(self.store.dialect)
             .bind(nonce)
             .bind(token)
             .bind(rows.activity.to_string())
             .bind(rows.sku.map(Sku::to_string));
-        let _permit = self.workload_permit().await?;
+        let _permit = self.write_permit().await?;
         let claim = Repeatable::new(claim)?;
-        let write = self.pool.get_after(|connection| {
+        let write = self.store.pool.get_after(self.lane, |connection| {
             let kind = WriteKind::FenceClaim;
             connection.write_returning(kind, claim.statement()).boxed()
         });
@@ -230,7 +230,7 @@ impl Store {
         rows: FencedRows<'_>,
         from: i64,
     ) -> Result<(), StoreError> {
-        let raise = self.dialect.sql(&format!(
+        let raise = self.store.dialect.sql(&format!(
             "UPDATE activity_sku SET fence_generation = fence_generation + 1, fence = 0 \
              WHERE fence_generation = ? AND {}",
             rows.condition()
@@ -240,7 +240,10 @@ impl Store {
 
     /// Returns the token that is stored in the rows of one lock.
     pub async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, StoreError> {
-        let rows = self.rows(rows.select(self.dialect)).await?;
+        let rows = self
+            .store
+            .rows_in(self.lane, Plan::Any, rows.select(self.store.dialect))
+            .await?;
         Ok(decode_stock(&rows, Instant::now())?.fence)
     }
 }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::correction::{self, CORRECTION};
 use super::order::{self, ORDER};
 use super::page::{Direction, TimeList, TimePage};
-use super::{Decoder, Dialect, Store, time};
+use super::{Decoder, Dialect, Lane, Plan, Store, time};
 use crate::domain::activity::{Deduct, Sku};
 use crate::domain::order::{Correction, Order, OrderId};
 use crate::store::StoreError;
@@ -127,7 +127,7 @@ impl Store {
         after: Option<LedgerPosition>,
         limit: i64,
     ) -> Result<Vec<LedgerEntry>, StoreError> {
-        let (settings, _) = self.activity(activity).await?;
+        let (settings, _) = self.activity_in(Lane::Report, activity).await?;
         let initial = settings
             .skus
             .into_iter()
@@ -147,7 +147,7 @@ impl Store {
         let mut entries: Vec<LedgerEntry> = initial.collect();
 
         let reader = PageReader {
-            store: &self.without_sorts(),
+            store: self,
             activity,
             deduct: settings.deduct,
             start: after.unwrap_or(LedgerPosition::FIRST),
@@ -243,7 +243,9 @@ impl PageReader<'_> {
             // The first row may belong entirely to the previous page.
             limit: self.limit + 1,
         };
-        self.store.read_time_page(decoder, &list, &page).await
+        self.store
+            .read_time_page(Lane::Report, Plan::IndexOrder, decoder, &list, &page)
+            .await
     }
 }
 

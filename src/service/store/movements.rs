@@ -5,7 +5,7 @@ use std::ops::Range;
 use sqlx::Row;
 use uuid::Uuid;
 
-use super::{Decoder, Dialect, Statement, Store, json};
+use super::{Decoder, Dialect, Lane, Plan, Statement, Store, json};
 use crate::domain::activity::Deduct;
 use crate::domain::order::Line;
 use crate::store::StoreError;
@@ -98,10 +98,16 @@ impl Store {
             movements.rows(self.dialect)
         ));
         let select = bind_period(select, activity, &period_ms);
-        Ok(match self.without_sorts().rows(select).await?.first() {
-            Some(row) => period_ms.start..row.try_get::<i64, _>(0)? + 1,
-            None => period_ms,
-        })
+        Ok(
+            match self
+                .rows_in(Lane::Report, Plan::IndexOrder, select)
+                .await?
+                .first()
+            {
+                Some(row) => period_ms.start..row.try_get::<i64, _>(0)? + 1,
+                None => period_ms,
+            },
+        )
     }
 
     /// Returns the movements within `period_ms`, in no particular order.
@@ -127,7 +133,7 @@ impl Store {
             movements.rows(self.dialect)
         ));
         let select = bind_period(select, activity, period_ms);
-        let rows = self.without_sorts().rows(select).await?;
+        let rows = self.rows_in(Lane::Report, Plan::IndexOrder, select).await?;
         Ok(self.decode_readable(&MOVEMENT, &rows))
     }
 
@@ -142,7 +148,13 @@ impl Store {
              WHERE activity_id = ? AND created_at >= ? AND created_at < ? \
              AND kind IN ('added', 'removed')",
         );
-        let rows = self.rows(bind_period(select, activity, period_ms)).await?;
+        let rows = self
+            .rows_in(
+                Lane::Report,
+                Plan::Any,
+                bind_period(select, activity, period_ms),
+            )
+            .await?;
         rows.iter()
             .map(|row| {
                 Ok(Movement {

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::claim::{ClaimOrder, Queue};
 use super::page::{Direction, TimeList, TimePage};
 use super::settings::READER_VERSION;
-use super::{Decoder, Store, json, parse, time, time_or_null};
+use super::{Decoder, Lane, Plan, Store, json, parse, time, time_or_null};
 use crate::domain::activity::UserId;
 use crate::domain::order::{Order, OrderId};
 use crate::store::StoreError;
@@ -58,12 +58,15 @@ impl Store {
         ids: &[OrderId],
     ) -> Result<Vec<Result<Option<Order>, StoreError>>, StoreError> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
-        let mut rows = self.rows_by_id("orders", &purchases).await?;
+        let mut rows = self.rows_by_id(Lane::Shared, "orders", &purchases).await?;
         let found = by_order_id(&rows);
         let missing = ids.iter().filter(|id| !found.contains_key(*id));
         let missing: Vec<Uuid> = missing.map(|id| id.purchase).collect();
         if !missing.is_empty() {
-            rows.extend(self.rows_by_id("order_tombstone", &missing).await?);
+            rows.extend(
+                self.rows_by_id(Lane::Shared, "order_tombstone", &missing)
+                    .await?,
+            );
         }
 
         let rows = by_order_id(&rows);
@@ -74,21 +77,30 @@ impl Store {
     }
 
     /// Returns the readable orders among `ids`, which must not be empty, without the tombstones.
-    pub async fn booked_orders(&self, ids: &[OrderId]) -> Result<Vec<Order>, StoreError> {
+    pub async fn booked_orders(
+        &self,
+        lane: Lane<'_>,
+        ids: &[OrderId],
+    ) -> Result<Vec<Order>, StoreError> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
-        let rows = self.rows_by_id("orders", &purchases).await?;
+        let rows = self.rows_by_id(lane, "orders", &purchases).await?;
         Ok(Vec::from_iter(self.decode_readable(&ORDER, &rows)))
     }
 
     /// Reads rows of one of the [`TABLES`]. `purchases` must not be empty.
     pub(super) async fn rows_by_id(
         &self,
+        lane: Lane<'_>,
         table: &str,
         purchases: &[impl Display],
     ) -> Result<Vec<AnyRow>, StoreError> {
         let select = format!("SELECT {COLUMNS} FROM {table} WHERE id {{in_ids}}");
-        self.rows(self.dialect.sql_with_ids(&select, purchases))
-            .await
+        self.rows_in(
+            lane,
+            Plan::Any,
+            self.dialect.sql_with_ids(&select, purchases),
+        )
+        .await
     }
 
     /// Lists orders, newest first, starting after the creation time and purchase id in `before`.
@@ -104,7 +116,6 @@ impl Store {
         };
         let start = before.unwrap_or((Timestamp::MAX, Uuid::max()));
         let page = page_after(key, start, limit);
-        let store = self.without_sorts();
 
         let mut orders = Vec::new();
         for table in TABLES {
@@ -118,7 +129,10 @@ impl Store {
                 time: "created_at",
                 direction: Direction::NewestFirst,
             };
-            orders.extend(store.read_time_page(&ORDER, &list, &page).await?);
+            orders.extend(
+                self.read_time_page(Lane::Report, Plan::IndexOrder, &ORDER, &list, &page)
+                    .await?,
+            );
         }
         Ok(first_by_key(orders, limit, |order| {
             Reverse((order.created_at, order.id.purchase))
@@ -131,7 +145,6 @@ impl Store {
         prefix: &str,
         limit: i64,
     ) -> Result<Vec<Order>, StoreError> {
-        let store = self.without_sorts();
         let mut orders = Vec::new();
         for table in TABLES {
             let select = format!(
@@ -139,8 +152,12 @@ impl Store {
             );
             let select = self.dialect.sql(&select).bind(prefix.to_string());
             // `~` sorts after every character of a UUID.
-            let rows = store
-                .rows(select.bind(format!("{prefix}~")).bind(limit))
+            let rows = self
+                .rows_in(
+                    Lane::Report,
+                    Plan::IndexOrder,
+                    select.bind(format!("{prefix}~")).bind(limit),
+                )
                 .await?;
             orders.extend(self.decode_readable(&ORDER, &rows));
         }
@@ -178,6 +195,7 @@ impl Store {
     /// Returns the creation time, purchase id and user of the orders after `since`, oldest first.
     pub async fn buyers(
         &self,
+        lane: Lane<'_>,
         activity: Uuid,
         since: (Timestamp, Uuid),
         limit: i64,
@@ -195,7 +213,10 @@ impl Store {
                 time: "created_at",
                 direction: Direction::OldestFirst,
             };
-            buyers.extend(self.read_time_page(&BUYER, &list, &page).await?);
+            buyers.extend(
+                self.read_time_page(lane, Plan::Any, &BUYER, &list, &page)
+                    .await?,
+            );
         }
         Ok(first_by_key(buyers, limit, |(created_at, purchase, _)| {
             (*created_at, *purchase)

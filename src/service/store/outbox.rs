@@ -12,7 +12,9 @@ use uuid::Uuid;
 
 use super::claim::{ClaimOrder, Queue};
 use super::event::{EventIds, EventRow};
-use super::{Decoder, Store, Template, Tx, bind_all, parse, placeholders, text, to_json};
+use super::{
+    Decoder, Lane, Plan, Store, Template, Tx, bind_all, parse, placeholders, text, to_json,
+};
 use crate::domain::order::Order;
 use crate::store::{Rejection, StoreError};
 
@@ -220,10 +222,15 @@ impl Store {
             self.dialect.through_index("outbox", index)
         );
         let after = after.map(|id| id.to_string()).unwrap_or_default();
-        let store = self.without_sorts();
-        store
-            .read_page_by_id(&DEAD_LETTER, &select, &after, limit)
-            .await
+        self.read_page_by_id(
+            Lane::Report,
+            Plan::IndexOrder,
+            &DEAD_LETTER,
+            &select,
+            &after,
+            limit,
+        )
+        .await
     }
 
     /// Queues a dead letter again, with the event that waits for it. Returns `NotFound` if `id` is

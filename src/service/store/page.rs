@@ -5,8 +5,17 @@
 
 use sqlx::Row;
 
-use super::{Decoder, Dialect, Store, text};
+use super::{Decoder, Dialect, Lane, Store, text};
 use crate::store::StoreError;
+
+/// What a query's plan has to be.
+#[derive(Clone, Copy)]
+pub(super) enum Plan {
+    Any,
+    /// The plan must not sort, which takes three more round trips on PostgreSQL. It expects a new list to
+    /// have a single row, and could otherwise take any index and sort the whole list.
+    IndexOrder,
+}
 
 /// A list that is ordered by time and id.
 ///
@@ -40,19 +49,11 @@ pub(super) struct TimePage {
 }
 
 impl Store {
-    /// Returns a handle for pages, whose reads take three more round trips on PostgreSQL. It expects
-    /// a new list to have a single row, and could otherwise take any index and sort the whole list.
-    pub(super) fn without_sorts(&self) -> Self {
-        Self {
-            read_settings: (self.dialect == Dialect::Postgres)
-                .then_some("SET LOCAL enable_sort = off"),
-            ..self.clone()
-        }
-    }
-
     /// Reads one page of `list`. The decoder finds each row's time in the column `entry_at`.
     pub(super) async fn read_time_page<T>(
         &self,
+        lane: Lane<'_>,
+        plan: Plan,
         decoder: &Decoder<T>,
         list: &TimeList<'_>,
         page: &TimePage,
@@ -62,7 +63,7 @@ impl Store {
             Direction::OldestFirst => i64::MAX,
             Direction::NewestFirst => i64::MIN,
         });
-        self.read_page(decoder, page.limit, |last_row| {
+        self.read_page(lane, plan, decoder, page.limit, |last_row| {
             let (after_ms, after_id) = match last_row {
                 Some(row) => (row.try_get("entry_at")?, text(row, "id")?),
                 None => (page.after_ms, page.after_id.clone()),

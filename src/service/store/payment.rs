@@ -10,7 +10,10 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use super::settings::check_reader_version;
-use super::{Decoder, Dialect, Store, Template, Tx, Workload, order, parse, text, time, to_json};
+use super::{
+    Decoder, Dialect, Lane, Plan, Session, Store, Template, Tx, Workload, order, parse, text, time,
+    to_json,
+};
 use crate::domain::activity::Deduct;
 use crate::domain::order::{Order, OrderId, Payment, Transition};
 use crate::store::{Rejection, StoreError};
@@ -170,7 +173,9 @@ impl Store {
         payments: &[OrderPayment],
         locked: LockedOrders,
     ) -> Result<Vec<Paid>, StoreError> {
-        let mut tx = self.isolated(Workload::Payment(activity)).begin().await?;
+        let mut tx = Session::new(self, Workload::Payment(activity))
+            .begin()
+            .await?;
         let rows = tx.lock_orders_to_pay(payments, locked).await?;
         let Some(first) = rows.first() else {
             return Ok(vec![Err(Rejection::OrderNotFound.into()); payments.len()]);
@@ -224,8 +229,15 @@ impl Store {
             self.dialect.through_index("payment", "payment_outcome")
         );
         let after = after.map(|id| id.to_string()).unwrap_or_default();
-        let store = self.without_sorts();
-        store.read_page_by_id(&REFUND, &select, &after, limit).await
+        self.read_page_by_id(
+            Lane::Report,
+            Plan::IndexOrder,
+            &REFUND,
+            &select,
+            &after,
+            limit,
+        )
+        .await
     }
 
     /// Records that a refund has been made. Repeating this has no effect.

@@ -21,7 +21,7 @@ pub use self::connection::STATEMENT_MAX;
 use super::connector::{CONNECTION_WAIT, Connector, TRUSTED_IDLE_MAX, is_at_limit, within};
 use super::dialect::Dialect;
 use super::error::unreachable;
-use super::places::{Place, Places};
+use super::permits::{Lane, Permit, Permits};
 use crate::store::{Outage, StoreError};
 
 /// Idle connections are closed after this time, before a firewall or the server drops them.
@@ -37,7 +37,7 @@ const SHRINK_TIME: Duration = Duration::from_secs(1);
 pub(super) struct Pool {
     pub(super) connector: Connector,
     idle: IdleList,
-    pub(super) places: Places,
+    pub(super) permits: Arc<Permits>,
     pub(super) confirmed: Arc<ConfirmedOrders>,
     /// Whether the last health check found commits that wait for a replica.
     are_commits_blocked: Arc<AtomicBool>,
@@ -96,7 +96,7 @@ impl Pool {
         Ok(Self {
             connector,
             idle,
-            places: Places::new(size as usize),
+            permits: Arc::new(Permits::new(dialect, size as usize)),
             confirmed: Arc::new(ConfirmedOrders::new(dialect)),
             are_commits_blocked: Arc::default(),
         })
@@ -104,21 +104,21 @@ impl Pool {
 
     /// Returns a connection whose server has been checked for the confirmed orders. If the server refuses
     /// a new one because of its limit, this waits for one that is in use.
-    pub(super) async fn get(&self) -> Result<Connection, StoreError> {
+    pub(super) async fn get(&self, lane: Lane<'_>) -> Result<Connection, StoreError> {
         let started = Instant::now();
         loop {
-            let place = self.places.take().await?;
+            let permit = self.permits.for_statement(lane).await?;
             match self.take_or_open().await {
                 Err(error) if is_at_limit(&error) && started.elapsed() < CONNECTION_WAIT => {
                     // With fewer permits than connections, each permit finds an idle one.
-                    let permit = place.into_permit();
+                    let permit = permit.detach();
                     tokio::spawn(async move {
                         sleep(SHRINK_TIME).await;
                         drop(permit);
                     });
                 }
                 session => {
-                    let mut connection = self.lend(session, place)?;
+                    let mut connection = self.lend(session, permit)?;
                     if !connection.is_checked() {
                         Box::pin(self.confirmed.check(&mut connection)).await?;
                         connection.mark_checked();
@@ -133,16 +133,17 @@ impl Pool {
     /// out to be closed, it runs again on a new one.
     pub(super) async fn get_after<T>(
         &self,
+        lane: Lane<'_>,
         first: impl for<'a> Fn(&'a mut Connection) -> BoxFuture<'a, Result<T, StoreError>>,
     ) -> Result<(Connection, T), StoreError> {
-        let mut connection = self.get().await?;
+        let mut connection = self.get(lane).await?;
         let started = Instant::now();
         match first(&mut connection).await {
             Err(StoreError::MayHaveRun | StoreError::Unavailable(_))
                 if started.elapsed() < CLOSED_DETECTION =>
             {
                 drop(connection);
-                let mut connection = Box::pin(self.get()).await?;
+                let mut connection = Box::pin(self.get(lane)).await?;
                 let output = first(&mut connection).await?;
                 Ok((connection, output))
             }
@@ -157,10 +158,10 @@ impl Pool {
             Dialect::Sqlite | Dialect::Postgres | Dialect::Mariadb => IDLE_MAX,
         };
         self.idle.close(|idle| idle.since.elapsed() > idle_max);
-        let place = self.places.spare().take().await?;
+        let permit = self.permits.for_statement(Lane::Spare).await?;
         let mut connection = match self.take_or_open().await {
-            Err(error) if is_at_limit(&error) => self.get().await?,
-            session => self.lend(session, place)?,
+            Err(error) if is_at_limit(&error) => self.get(Lane::Shared).await?,
+            session => self.lend(session, permit)?,
         };
         connection.check_cluster().await?;
         let blocked = connection
@@ -219,10 +220,10 @@ impl Pool {
     fn lend(
         &self,
         session: Result<Session, sqlx::Error>,
-        place: Place,
+        permit: Permit,
     ) -> Result<Connection, StoreError> {
         let session = session.map_err(|error| unreachable(&error))?;
-        Ok(Connection::new(self, session, place))
+        Ok(Connection::new(self, session, permit))
     }
 }
 

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use sqlx::Row;
 use uuid::Uuid;
 
-use super::{Decoder, Store, bind_all, parse, placeholders};
+use super::{Decoder, Lane, Plan, Store, bind_all, parse, placeholders};
 use crate::store::StoreError;
 
 /// The query visits every order in the window, so the window is short.
@@ -40,7 +40,7 @@ impl Store {
         let select = bind_all(select, activities)
             .bind(now.as_millisecond() - WINDOW_MS)
             .bind(now.as_millisecond());
-        let rows = self.rows(select).await?;
+        let rows = self.rows_in(Lane::Report, Plan::Any, select).await?;
         Ok(self.decode_readable(&RATE, &rows).into_iter().collect())
     }
 }

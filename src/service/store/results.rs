@@ -7,7 +7,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::{Decoder, Dialect, Store, Tx, json, parse, to_json};
+use super::{Decoder, Dialect, Lane, Plan, Store, Tx, json, parse, to_json};
 use crate::store::{Rejection, StoreError};
 use crate::tally::Tally;
 
@@ -121,7 +121,7 @@ impl RecordUpdate {
 impl Store {
     /// Returns the activity's record, or `None` if only earlier releases have served it.
     pub(crate) async fn record(&self, activity: Uuid) -> Result<Option<Record>, StoreError> {
-        let rows = self.select_records(&[activity]).await?;
+        let rows = self.select_records(Lane::Report, &[activity]).await?;
         let row = rows.first().ok_or(Rejection::NotFound("activity"))?;
         let (_, stored) = self.decode(&RECORD, row)?;
         Ok(stored.map(|stored| stored.record))
@@ -132,7 +132,7 @@ impl Store {
         &self,
         activities: &[Uuid],
     ) -> Result<HashMap<Uuid, StoredRecord>, StoreError> {
-        let rows = self.select_records(activities).await?;
+        let rows = self.select_records(Lane::Shared, activities).await?;
         let mut records = HashMap::new();
         for (activity, stored) in self.decode_readable(&RECORD, &rows) {
             let stored = match stored {
@@ -170,11 +170,19 @@ impl Store {
         Ok(())
     }
 
-    async fn select_records(&self, activities: &[Uuid]) -> Result<Vec<AnyRow>, StoreError> {
+    async fn select_records(
+        &self,
+        lane: Lane<'_>,
+        activities: &[Uuid],
+    ) -> Result<Vec<AnyRow>, StoreError> {
         let select = "SELECT id, id AS activity_id, version, record, {now} AS now_ms FROM activity \
             LEFT JOIN activity_result ON activity_id = id WHERE id {in_ids}";
-        self.rows(self.dialect.sql_with_ids(select, activities))
-            .await
+        self.rows_in(
+            lane,
+            Plan::Any,
+            self.dialect.sql_with_ids(select, activities),
+        )
+        .await
     }
 
     async fn begin_late_record(&self, activity: Uuid) -> Result<StoredRecord, StoreError> {

@@ -11,7 +11,9 @@ use uuid::Uuid;
 use super::bucket::{AVAILABLE, VERSION};
 use super::settings::check_reader_version;
 use super::tag::{LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
-use super::{Decoder, Dialect, Store, Template, Tx, bind_all, parse, placeholders, time};
+use super::{
+    Decoder, Dialect, Lane, Plan, Session, Store, Template, Tx, bind_all, parse, placeholders, time,
+};
 use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
 use crate::domain::busy::BusyCause;
 use crate::domain::order::{Line, Transition};
@@ -123,18 +125,23 @@ impl Stock {
 impl Store {
     /// Reads the stock without locking it.
     pub async fn stock(&self, activity: Uuid) -> Result<Stock, StoreError> {
+        self.stock_in(Lane::Shared, activity).await
+    }
+
+    pub(crate) async fn stock_in(
+        &self,
+        lane: Lane<'_>,
+        activity: Uuid,
+    ) -> Result<Stock, StoreError> {
         let asked_at = Instant::now();
         let select = READ.sql(self.dialect).bind(activity.to_string());
-        let mut stock = decode_stock(&self.rows(select).await?, asked_at)?;
-        if self.ignores_closing_time {
-            stock.closes_at = Timestamp::MAX;
-        }
-        Ok(stock)
+        decode_stock(&self.rows_in(lane, Plan::Any, select).await?, asked_at)
     }
 
     /// Returns the stock counts of several activities, by activity and SKU.
     pub(crate) async fn stock_counts(
         &self,
+        lane: Lane<'_>,
         activities: &[Uuid],
     ) -> Result<BTreeMap<Uuid, BTreeMap<Sku, Units>>, StoreError> {
         let mut counts: BTreeMap<Uuid, BTreeMap<Sku, Units>> = BTreeMap::new();
@@ -146,7 +153,9 @@ impl Store {
              FROM activity_sku s WHERE activity_id IN ({})",
             placeholders(activities.len())
         ));
-        let rows = self.rows(bind_all(select, activities)).await?;
+        let rows = self
+            .rows_in(lane, Plan::Any, bind_all(select, activities))
+            .await?;
         let decoder = Decoder {
             table: "activity_sku",
             decode: |row| {
@@ -162,6 +171,17 @@ impl Store {
         }
         Ok(counts)
     }
+}
+
+impl Session<'_> {
+    /// Reads the stock without locking it.
+    pub async fn stock(&self, activity: Uuid) -> Result<Stock, StoreError> {
+        let mut stock = self.store.stock_in(self.lane, activity).await?;
+        if self.ignores_closing_time {
+            stock.closes_at = Timestamp::MAX;
+        }
+        Ok(stock)
+    }
 
     /// Returns whether every transaction that has written the count of one of `skus` has provably
     /// ended. It waits for their row locks, up to the database's lock timeout.
@@ -170,14 +190,14 @@ impl Store {
             return true;
         }
         // Row locks are local to a node, and this query may reach another one.
-        if self.connector().multi_writer().is_some() {
+        if self.store.connector().multi_writer().is_some() {
             return false;
         }
 
-        let select = self.dialect.sql(&format!(
+        let select = self.store.dialect.sql(&format!(
             "SELECT version FROM activity_sku WHERE activity_id = ? AND sku IN ({}) ORDER BY sku {}",
             placeholders(skus.len()),
-            self.dialect.for_update("activity_sku")
+            self.store.dialect.for_update("activity_sku")
         ));
         let select = bind_all(select.bind(activity.to_string()), skus);
         match self.begin().await {

@@ -10,7 +10,7 @@
 use uuid::Uuid;
 
 use super::order::{COLUMNS, ORDER};
-use super::{Store, Tx, text, to_json};
+use super::{Lane, Session, Store, Tx, Workload, text, to_json};
 use crate::domain::order::{NewOrder, Order, Transition};
 use crate::store::StoreError;
 
@@ -29,7 +29,8 @@ impl Store {
             ..purchase.into_order(Transition::Reject.target(), self.now().await?)
         };
 
-        let mut tx = self.begin().await?;
+        let session = Session::new(self, Workload::Stock(order.activity_id));
+        let mut tx = session.begin().await?;
         tx.insert_tombstone(&order).await?;
         match tx.insert_events(&[&order], None).await {
             Ok(()) => {}
@@ -37,7 +38,7 @@ impl Store {
             Err(StoreError::Conflict | StoreError::Internal) => {
                 tracing::error!(order = %order.id, "the outbox refuses the event of a rejected order");
                 drop(tx);
-                tx = self.begin().await?;
+                tx = session.begin().await?;
                 tx.insert_tombstone(&order).await?;
             }
             Err(error) => return Err(error),
@@ -54,7 +55,9 @@ impl Store {
         if purchases.is_empty() {
             return Ok(Vec::new());
         }
-        let rows = self.rows_by_id("order_tombstone", purchases).await?;
+        let rows = self
+            .rows_by_id(Lane::Shared, "order_tombstone", purchases)
+            .await?;
         rows.iter().map(|row| self.decode(&ORDER, row)).collect()
     }
 
@@ -71,7 +74,7 @@ impl Store {
         if ids.is_empty() {
             return Ok(Vec::new());
         }
-        let rows = self.rows_by_id("orders", &ids).await?;
+        let rows = self.rows_by_id(Lane::Shared, "orders", &ids).await?;
         Ok(self.decode_readable(&ORDER, &rows))
     }
 

@@ -24,7 +24,7 @@ use super::script::{Reply, Script, Stop};
 use super::tag::COMMIT;
 use super::ticket::Tickets;
 use super::write_failures::WriteKind;
-use super::{Store, places};
+use super::{Session, permits};
 use crate::domain::busy::BusyCause;
 use crate::store::StoreError;
 
@@ -70,29 +70,30 @@ pub(super) enum Commit {
     Explicit,
 }
 
-impl Store {
-    /// Starts a write transaction, or returns `Busy` if no connection becomes free in time.
+impl Session<'_> {
+    /// Starts a write transaction, or times out if no connection becomes free in time.
     pub async fn begin(&self) -> Result<Tx, StoreError> {
         let begun = Instant::now();
-        let (permit, begin) = match self.dialect {
+        let (permit, begin) = match self.store.dialect {
             Dialect::Sqlite => (
-                Some(places::acquire(&self.writer).await?),
+                Some(permits::acquire(&self.store.writer).await?),
                 "BEGIN IMMEDIATE",
             ),
             Dialect::Postgres | Dialect::Mariadb | Dialect::Mysql => {
-                (self.workload_permit().await?, "BEGIN")
+                (self.write_permit().await?, "BEGIN")
             }
         };
 
         let (connection, ()) = self
+            .store
             .pool
-            .get_after(|connection| {
+            .get_after(self.lane, |connection| {
                 connection.write = Some(self.write_kind());
                 connection.begin(begin).boxed()
             })
             .await?;
         let tx = self.transaction(begun, connection, permit);
-        self.claim_tickets()?;
+        self.claim_tickets(BusyCause::SlowDatabase)?;
         Ok(tx)
     }
 
@@ -100,8 +101,8 @@ impl Store {
     /// transaction's first request.
     pub(super) async fn begin_with_script(&self) -> Result<Tx, StoreError> {
         let begun = Instant::now();
-        let permit = self.workload_permit().await?;
-        let mut tx = self.transaction(begun, self.pool.get().await?, permit);
+        let permit = self.write_permit().await?;
+        let mut tx = self.transaction(begun, self.connection().await?, permit);
         // Opening the connection may have revealed a multi-writer cluster.
         if tx.uses_scripts {
             tx.is_begin_pending = true;
@@ -109,7 +110,7 @@ impl Store {
             tx.start_request()?.begin("BEGIN").await?;
             tx.is_in_doubt = false;
         }
-        self.claim_tickets()?;
+        self.claim_tickets(BusyCause::SlowDatabase)?;
         Ok(tx)
     }
 
@@ -120,9 +121,9 @@ impl Store {
         permit: Option<OwnedSemaphorePermit>,
     ) -> Tx {
         Tx {
-            dialect: self.dialect,
-            multi_writer: self.connector().multi_writer(),
-            uses_scripts: self.uses_scripts(),
+            dialect: self.store.dialect,
+            multi_writer: self.store.connector().multi_writer(),
+            uses_scripts: self.store.uses_scripts(),
             begun,
             release: None,
             is_sale: false,
@@ -140,7 +141,7 @@ impl Store {
 }
 
 impl Tx {
-    /// Commits. Returns `OutcomeUnknown` if the server may have committed despite an error.
+    /// Commits. Returns `MayHaveCommitted` if the server may have committed despite an error.
     pub async fn commit(mut self) -> Result<(), StoreError> {
         if self.scripted_orders.is_some() {
             let script = self.script();

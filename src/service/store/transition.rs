@@ -11,41 +11,41 @@ use super::booking::{in_insertion_order, keep_inserted};
 use super::order::{COLUMNS, ORDER};
 use super::tag::INSERT_ORDERS;
 use super::{
-    Dialect, Statement, Stock, Store, Template, Tx, bind_all, parse, placeholders, time, to_json,
+    Dialect, Session, Statement, Stock, Store, Template, Tx, Workload, bind_all, parse,
+    placeholders, time, to_json,
 };
 use crate::domain::activity::{Activity, Deduct, Sku, UserId};
 use crate::domain::order::{
     Change, Correction, CorrectionKind, NewOrder, Order, OrderState, REFUND_REASON, RefundedUnits,
-    Transition,
+    Transition, Verdict,
 };
 use crate::store::StoreError;
 
 /// The orders that a transaction has written, and the resulting change to the stock.
 #[derive(Debug)]
 pub struct Written {
-    /// One entry per purchase or payment, with `None` if it was left out. For a closing, the
-    /// orders that were closed.
-    pub orders: Vec<Option<Order>>,
+    /// One for each purchase or payment. For a closing, one for each order that was closed.
+    pub verdicts: Vec<Verdict>,
     /// The amount to add to the available stock of each SKU.
     pub units: BTreeMap<Sku, i64>,
 }
 
 impl Written {
-    fn new(transition: Transition, deduct: Deduct, orders: Vec<Option<Order>>) -> Self {
-        let units = Self::units(transition, deduct, &orders);
-        Self { orders, units }
+    fn new(transition: Transition, deduct: Deduct, verdicts: Vec<Verdict>) -> Self {
+        let units = Self::units(transition, deduct, &verdicts);
+        Self { verdicts, units }
     }
 
     /// Adds up the effect on the stock of those orders that have made the transition.
     pub(super) fn units(
         transition: Transition,
         deduct: Deduct,
-        orders: &[Option<Order>],
+        verdicts: &[Verdict],
     ) -> BTreeMap<Sku, i64> {
         let mut units = BTreeMap::new();
-        let changed = orders
+        let changed = verdicts
             .iter()
-            .flatten()
+            .filter_map(Verdict::order)
             .filter(|order| order.status == transition.target());
         for line in changed.flat_map(|order| &order.lines) {
             *units.entry(line.sku.clone()).or_default() +=
@@ -66,13 +66,15 @@ impl Store {
         // The time is read first, because waiting for a second connection could deadlock the pool.
         let now = self.now().await?;
         let orders = refused.iter().map(|(new, reason)| {
-            Some(Order {
+            Verdict::Written(Order {
                 reason: Some(reason.to_string()),
                 ..new.into_order(Transition::Reject.target(), now)
             })
         });
 
-        let mut tx = self.begin().await?;
+        let mut tx = Session::new(self, Workload::Stock(activity))
+            .begin()
+            .await?;
         let rejected = tx.insert_new(Transition::Reject, orders.collect()).await?;
         let written = Written::new(Transition::Reject, Deduct::OnOrder, rejected);
         // Adding zero increments the version, which tells pre-checks that there are new orders.
@@ -101,7 +103,7 @@ impl Tx {
                     let rows = self.rows(batch.insert_statement()).await?;
                     batch.into_booked(&rows)?
                 } else {
-                    self.insert_new(Transition::Book, batch.orders).await?
+                    self.insert_new(Transition::Book, batch.verdicts).await?
                 };
                 Ok(Written::new(Transition::Book, activity.deduct, orders))
             }
@@ -121,19 +123,19 @@ impl Tx {
         }
     }
 
-    /// Inserts the orders and their events, and replaces duplicates with `None`.
+    /// Inserts the orders and their events, and skips duplicates.
     async fn insert_new(
         &mut self,
         transition: Transition,
-        orders: Vec<Option<Order>>,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+        verdicts: Vec<Verdict>,
+    ) -> Result<Vec<Verdict>, StoreError> {
         let inserted = self
-            .insert_orders(&in_insertion_order(&orders), transition.target())
+            .insert_orders(&in_insertion_order(&verdicts), transition.target())
             .await?;
-        let orders = keep_inserted(orders, &inserted);
-        let new: Vec<&Order> = orders.iter().flatten().collect();
+        let verdicts = keep_inserted(verdicts, &inserted);
+        let new: Vec<&Order> = verdicts.iter().filter_map(Verdict::order).collect();
         self.insert_events(&new, None).await?;
-        Ok(orders)
+        Ok(verdicts)
     }
 
     async fn correct(
@@ -151,7 +153,7 @@ impl Tx {
             units.insert(correction.sku.clone(), correction.difference());
         }
         Ok(Written {
-            orders: Vec::new(),
+            verdicts: Vec::new(),
             units,
         })
     }
@@ -167,7 +169,7 @@ impl Tx {
             .close(from_ref(order), Transition::Refund, REFUND_REASON)
             .await?;
         let mut written = Written::new(Transition::Refund, activity.deduct, closed);
-        let Some(Some(closed)) = written.orders.first() else {
+        let Some(Verdict::Written(closed)) = written.verdicts.first() else {
             return Ok(written);
         };
         let make_due =
@@ -251,7 +253,7 @@ impl Tx {
         orders: &[Order],
         transition: Transition,
         reason: &str,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+    ) -> Result<Vec<Verdict>, StoreError> {
         let source = transition.source();
         let ids: Vec<&Uuid> = orders.iter().map(|order| &order.id.purchase).collect();
         let select = self.dialect.sql(&format!(
@@ -273,7 +275,7 @@ impl Tx {
             order.close(reason, now);
         }
         self.mark_closed(&closed, reason, now).await?;
-        Ok(closed.into_iter().map(Some).collect())
+        Ok(closed.into_iter().map(Verdict::Written).collect())
     }
 
     /// Stores that these locked orders are closed, with their events.

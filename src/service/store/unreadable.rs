@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::{Statement, Store, parse, text};
+use super::{Lane, Plan, Statement, Store, parse, text};
 use crate::store::StoreError;
 
 /// A report expires when its row has not failed again for this long.
@@ -100,6 +100,8 @@ impl Store {
     /// limit, is bound here.
     pub(super) async fn read_page<T>(
         &self,
+        lane: Lane<'_>,
+        plan: Plan,
         decoder: &Decoder<T>,
         limit: i64,
         select: impl Fn(Option<&AnyRow>) -> Result<Statement, sqlx::Error>,
@@ -108,7 +110,9 @@ impl Store {
         let mut page = Vec::new();
         let mut last_row = None;
         while page.len() < size {
-            let mut rows = self.rows(select(last_row.as_ref())?.bind(limit)).await?;
+            let mut rows = self
+                .rows_in(lane, plan, select(last_row.as_ref())?.bind(limit))
+                .await?;
             page.extend(self.decode_readable(decoder, &rows));
             if rows.len() < size {
                 break;
@@ -123,12 +127,14 @@ impl Store {
     /// the row limit.
     pub(super) async fn read_page_by_id<T>(
         &self,
+        lane: Lane<'_>,
+        plan: Plan,
         decoder: &Decoder<T>,
         select: &str,
         after: &str,
         limit: i64,
     ) -> Result<Vec<T>, StoreError> {
-        self.read_page(decoder, limit, |last_row| {
+        self.read_page(lane, plan, decoder, limit, |last_row| {
             let after = last_row.map_or(Ok(after.to_string()), |row| text(row, "id"))?;
             Ok(self.dialect.sql(select).bind(after))
         })

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{StockWrite, Store};
+use crate::store::{Session, StockWrite};
 use crate::tally::{time_lock_hold, time_lock_wait};
 
 /// Sells under an advisory lock.
@@ -16,8 +16,13 @@ pub(crate) struct Advisory;
 
 #[async_trait]
 impl Strategy for Advisory {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-        let mut tx = store.begin().await?;
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        let mut tx = session.begin().await?;
         time_lock_wait(activity.strategy, tx.advisory_lock(activity.id)).await?;
 
         let critical_section = async {

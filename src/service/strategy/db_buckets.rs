@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{Stock, StockWrite, Store, StoreError};
+use crate::store::{Session, Stock, StockWrite, StoreError};
 use crate::tally::count_conflict;
 
 /// Summing the buckets is costly, so attempts on one bucket reuse a sum for this long. Their write
@@ -30,10 +30,15 @@ struct LastRead {
 
 #[async_trait]
 impl Strategy for Buckets {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-        let recent = self.recent_stock(store, activity.id).await?;
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        let recent = self.recent_stock(session, activity.id).await?;
         if suits_one_bucket(activity, change, &recent) {
-            match store
+            match session
                 .apply(activity, change, &recent, StockWrite::OneBucket)
                 .await
             {
@@ -45,15 +50,19 @@ impl Strategy for Buckets {
 
         // Only a fresh sum of the committed counts can show that a SKU is sold out. `SKIP LOCKED`
         // cannot, because the transaction that holds a skipped bucket may roll back.
-        let stock = store.stock(activity.id).await?;
-        store
+        let stock = session.stock(activity.id).await?;
+        session
             .apply(activity, change, &stock, StockWrite::AllBuckets)
             .await
     }
 }
 
 impl Buckets {
-    async fn recent_stock(&self, store: &Store, activity: Uuid) -> Result<Stock, StoreError> {
+    async fn recent_stock(
+        &self,
+        session: &Session<'_>,
+        activity: Uuid,
+    ) -> Result<Stock, StoreError> {
         let last_read = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(mut last) = last_read().clone()
             && last.activity == activity
@@ -63,7 +72,7 @@ impl Buckets {
             return Ok(last.stock);
         }
 
-        let stock = store.stock(activity).await?;
+        let stock = session.stock(activity).await?;
         *last_read() = Some(LastRead {
             activity,
             stock: stock.clone(),

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{StockWrite, Store};
+use crate::store::{Session, StockWrite};
 
 /// Sells with a conditional UPDATE.
 #[derive(Debug)]
@@ -14,11 +14,16 @@ pub struct ConditionalUpdate;
 
 #[async_trait]
 impl Strategy for ConditionalUpdate {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
         // This read only selects the purchases to attempt. It may be stale by the time of the
         // write, which then fails its condition and books nothing.
-        let stock = store.stock(activity.id).await?;
-        store
+        let stock = session.stock(activity.id).await?;
+        session
             .apply(activity, change, &stock, StockWrite::Conditional)
             .await
     }

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{StockWrite, Store};
+use crate::store::{Session, StockWrite};
 use crate::tally::{time_lock_hold, time_lock_wait};
 
 /// Sells under row locks (pessimistic locking).
@@ -15,8 +15,13 @@ pub struct ForUpdate;
 
 #[async_trait]
 impl Strategy for ForUpdate {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-        let mut tx = store.begin().await?;
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        let mut tx = session.begin().await?;
         let stock = time_lock_wait(activity.strategy, tx.stock_for_update(activity.id)).await?;
 
         let write = tx.apply_and_commit(activity, change, &stock, StockWrite::Absolute);

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use super::{Applied, Strategy};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{Store, StoreError};
+use crate::store::{Session, StoreError};
 use crate::tally::count_conflict;
 
 /// With random backoff, this is enough for a few dozen concurrent transactions.
@@ -20,9 +20,14 @@ pub struct Version;
 
 #[async_trait]
 impl Strategy for Version {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-        let stock = store.stock(activity.id).await?;
-        let mut tx = store.begin().await?;
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        let stock = session.stock(activity.id).await?;
+        let mut tx = session.begin().await?;
 
         let written = tx.write(activity, change, &stock).await?;
         for (sku, delta) in &written.units {
@@ -45,6 +50,6 @@ impl Strategy for Version {
         }
 
         tx.commit().await?;
-        Ok(written.orders)
+        Ok(written.verdicts)
     }
 }

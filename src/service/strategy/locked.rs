@@ -20,9 +20,10 @@ use tokio::time::{sleep, timeout_at};
 
 use super::{Applied, Strategy};
 use crate::domain::activity::{Activity, Guard, LockScope, LockTerms};
+use crate::domain::busy::BusyCause;
 use crate::domain::order::Change;
 use crate::metric;
-use crate::store::{FencedRows, StockRead, StockWrite, Store, StoreError};
+use crate::store::{FencedRows, Session, StockRead, StockWrite, StoreError};
 use crate::tally::{count_rejected_write, time_lock_hold, time_lock_wait};
 
 /// The pause before the database is queried again about an unconfirmed commit.
@@ -38,7 +39,7 @@ pub struct Locked<L>(pub L);
 /// activity with an id of its own.
 #[async_trait]
 pub trait Lock: Debug + Send + Sync {
-    /// Acquires the activity's lock, or returns `Busy` if others hold it for the whole wait.
+    /// Acquires the activity's lock, or times out if others hold it for the whole wait.
     async fn acquire(&self, activity: &Activity) -> Result<Box<dyn Held>, StoreError>;
 }
 
@@ -73,17 +74,22 @@ pub trait Held: Send + Sync {
 
 #[async_trait]
 impl<L: Lock> Strategy for Locked<L> {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
-        store.check_writable()?;
-        let activity = &*with_limited_wait(activity, store);
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
+        session.check_writable()?;
+        let activity = &*with_limited_wait(activity, session);
         if activity.lock_scope() == LockScope::Sku {
-            return per_sku::apply(&self.0, store, activity, change).await;
+            return per_sku::apply(&self.0, session, activity, change).await;
         }
 
         let lock = time_lock_wait(activity.strategy, self.0.acquire(activity)).await?;
         let critical_section = async {
-            let read = read(store, activity, &*lock).await?;
-            write(store, activity, change, &read, &*lock).await
+            let read = read(session, activity, &*lock).await?;
+            write(session, activity, change, &read, &*lock).await
         };
         let result = time_lock_hold(activity.strategy, critical_section).await;
 
@@ -93,12 +99,12 @@ impl<L: Lock> Strategy for Locked<L> {
     }
 }
 
-/// Returns the activity with a wait for its lock that ends just before the deadline of `store`, so that
+/// Returns the activity with a wait for its lock that ends just before the deadline of `session`, so that
 /// the lock is not granted to a batch that has expired by the time of the reply.
-fn with_limited_wait<'a>(activity: &'a Activity, store: &Store) -> Cow<'a, Activity> {
+fn with_limited_wait<'a>(activity: &'a Activity, session: &Session<'_>) -> Cow<'a, Activity> {
     let mut activity = Cow::Borrowed(activity);
     let terms = activity.lock.unwrap_or_default();
-    let wait = store
+    let wait = session
         .limit_wait(Duration::MAX)
         .saturating_sub(WAIT_MIN)
         .max(WAIT_MIN);
@@ -110,15 +116,15 @@ fn with_limited_wait<'a>(activity: &'a Activity, store: &Store) -> Cow<'a, Activ
 }
 
 async fn read(
-    store: &Store,
+    session: &Session<'_>,
     activity: &Activity,
     lock: &dyn Held,
 ) -> Result<StockRead, StoreError> {
-    store.claim_tickets()?;
+    session.claim_tickets(BusyCause::LockWait)?;
     match activity.guard.unwrap_or_default() {
-        Guard::Fence => fence_and_read(store, FencedRows::all(activity.id), lock).await,
+        Guard::Fence => fence_and_read(session, FencedRows::all(activity.id), lock).await,
         Guard::None | Guard::Lease => Ok(StockRead {
-            stock: store.stock(activity.id).await?,
+            stock: session.stock(activity.id).await?,
             write: StockWrite::Absolute,
         }),
     }
@@ -126,37 +132,44 @@ async fn read(
 
 /// Checks the change against the stock, writes the orders and the new counts, and commits.
 async fn write(
-    store: &Store,
+    session: &Session<'_>,
     activity: &Activity,
     change: &Change<'_>,
     read: &StockRead,
     lock: &dyn Held,
 ) -> Applied {
     if activity.guard != Some(Guard::Lease) {
-        return store.apply(activity, change, &read.stock, read.write).await;
+        return session
+            .apply(activity, change, &read.stock, read.write)
+            .await;
     }
 
     check_lease(lock)?;
-    let mut tx = store.begin().await?;
-    let orders = tx.apply(activity, change, &read.stock, read.write).await?;
+    let mut tx = session.begin().await?;
+    let verdicts = tx.apply(activity, change, &read.stock, read.write).await?;
 
     // This is the last chance to notice an expired lease. A pause after it defeats the lease guard.
     check_lease(lock)?;
     let committed = tx.commit().await;
     if matches!(committed, Err(StoreError::MayHaveCommitted)) {
-        outlast_commit(store, activity, change, lock).await;
+        outlast_commit(session, activity, change, lock).await;
     }
-    committed.map(|()| orders)
+    committed.map(|()| verdicts)
 }
 
 /// Waits until an unconfirmed transaction has ended, or else until the lease's current deadline.
 /// Its `COMMIT` may still be in transit, and the next holder would then read the old stock.
-async fn outlast_commit(store: &Store, activity: &Activity, change: &Change<'_>, lock: &dyn Held) {
+async fn outlast_commit(
+    session: &Session<'_>,
+    activity: &Activity,
+    change: &Change<'_>,
+    lock: &dyn Held,
+) {
     let ttl = activity.lock.unwrap_or_default().ttl();
     let deadline = lock.valid_until().unwrap_or_else(|| Instant::now() + ttl);
     let skus = Vec::from_iter(change.skus());
     let ended = async {
-        while !store.have_writes_ended(activity.id, &skus).await {
+        while !session.have_writes_ended(activity.id, &skus).await {
             sleep(RETRY_DELAY).await;
         }
     };
@@ -176,20 +189,20 @@ fn check_lease(lock: &dyn Held) -> Result<(), StoreError> {
 /// Stores this holder's fencing token before reading, so that no earlier holder can write
 /// afterwards.
 async fn fence_and_read(
-    store: &Store,
+    session: &Session<'_>,
     rows: FencedRows<'_>,
     lock: &dyn Held,
 ) -> Result<StockRead, StoreError> {
     let token = lock.token();
-    match store.claim(rows, token).await {
+    match session.claim(rows, token).await {
         // A valid lease with a stale token means that the lock server has lost its counter.
         Err(StoreError::Conflict) if lock.is_held() => {
-            let fence = store.fence(rows).await?;
-            store.raise_generation(rows, fence.generation).await?;
+            let fence = session.fence(rows).await?;
+            session.raise_generation(rows, fence.generation).await?;
             counter!(metric::FENCE_GENERATIONS).increment(1);
             let activity = rows.activity;
             tracing::warn!(%activity, ?fence, token, "the lock server has lost its token counter");
-            store.claim(rows, token).await
+            session.claim(rows, token).await
         }
         Err(StoreError::Conflict) => {
             count_rejected_write();

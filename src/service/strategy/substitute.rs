@@ -20,7 +20,7 @@ pub trait Substitute: Debug + Send + Sync {
         true
     }
 
-    /// Books one order. `store` is not isolated to a workload. Without an order in the result, the
+    /// Books one order. Without an order in the result, the
     /// pre-check explains why there is none.
     async fn book(
         &self,

@@ -21,10 +21,10 @@ use crate::app::deduplicate::decide;
 use crate::app::reserve::backlog::Backlog;
 use crate::app::sale::OpenSale;
 use crate::domain::error::Refusal;
-use crate::domain::order::{NewOrder, Order, OrderState};
+use crate::domain::order::{NewOrder, Order, OrderState, Verdict};
 use crate::gate::{Delivery, Gate};
 use crate::metric;
-use crate::store::{Rejection, StoreError};
+use crate::store::{Lane, Rejection, Session, StoreError};
 
 /// The most orders in one transaction.
 pub(in crate::app) const BATCH_SIZE: usize = 500;
@@ -277,16 +277,16 @@ impl OpenSale {
         gate: &Gate,
         orders: &[Arc<NewOrder>],
     ) -> Result<(), StoreError> {
-        let store = self.store.ignoring_closing_time();
+        let session = Session::for_backlog(&self.store, self.activity.id);
         let mut undecided = self.without_tombstones(gate, orders).await?;
         if undecided.is_empty() {
             return Ok(());
         }
         for _ in 0..ATTEMPTS_MAX {
-            match self.book_on(&store, &undecided).await {
-                Ok(booked) => {
-                    let mut booked = booked.into_iter();
-                    undecided.retain(|_| booked.next().flatten().is_none());
+            match self.book_in(&session, &undecided).await {
+                Ok(verdicts) => {
+                    let mut verdicts = verdicts.iter();
+                    undecided.retain(|_| verdicts.next().and_then(Verdict::order).is_none());
                 }
                 Err(StoreError::Conflict | StoreError::Rejected(Rejection::Ended { .. })) => {}
                 Err(error) => return Err(error),
@@ -326,8 +326,10 @@ impl OpenSale {
         orders: &[Arc<NewOrder>],
     ) -> Result<Vec<Arc<NewOrder>>, StoreError> {
         let activity = self.activity.id;
-        let stock = self.store.ignoring_closing_time().stock(activity).await?;
-        let existing = self.store.orders_of(activity, orders).await?;
+        let stock = Session::for_backlog(&self.store, activity)
+            .stock(activity)
+            .await?;
+        let existing = self.store.orders_of(Lane::Shared, activity, orders).await?;
         let verdicts: Vec<_> = orders
             .iter()
             .map(|order| decide(order, &stock, &existing))

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
-use crate::store::{Stock, Store, StoreError, TRANSACTION_MAX};
+use crate::store::{Lane, Stock, Store, StoreError, TRANSACTION_MAX};
 
 /// Consecutive scans overlap by this much, because an order gets its timestamp before it is
 /// committed.
@@ -71,6 +71,7 @@ impl BuyerIndex {
     pub(crate) async fn refresh(
         &mut self,
         store: &Store,
+        lane: Lane<'_>,
         stock: &Stock,
         skus: &[&Sku],
     ) -> Result<(), StoreError> {
@@ -89,7 +90,7 @@ impl BuyerIndex {
         }
 
         let after = (self.cursor.created_at, self.cursor.purchase);
-        let page = store.buyers(self.activity, after, PAGE_SIZE).await?;
+        let page = store.buyers(lane, self.activity, after, PAGE_SIZE).await?;
         let is_last_page = (page.len() as i64) < PAGE_SIZE;
         for (created_at, purchase, user) in page {
             self.hashes.extend([hash(&purchase), hash(&user)]);

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::last_read::LastRead;
 use crate::app::batch::Batcher;
 use crate::domain::order::{Order, OrderId};
-use crate::store::{Store, StoreError};
+use crate::store::{Lane, Store, StoreError};
 
 const BATCH_SIZE: usize = 1024;
 /// A shorter pause would cost more statements. After a longer one, the burst of refusals would delay the bookings.
@@ -46,7 +46,7 @@ impl Replays {
     /// Returns the order with this id, if the database shows one in time. `last_read` belongs to its sale.
     pub(crate) async fn original(&self, id: OrderId, last_read: &Arc<LastRead>) -> Option<Order> {
         let lookups = self.lookups.get_or_init(|| {
-            let store = self.store.on_spare_connection();
+            let store = self.store.clone();
             Batcher::new("replay", BATCH_SIZE, 1, move |batch| {
                 look_up(store.clone(), batch)
             })
@@ -65,13 +65,13 @@ async fn look_up(store: Store, batch: Vec<Lookup>) -> Result<Vec<Option<Order>>,
     }
     if let Some(stalest) = batch.iter().max_by_key(|it| it.last_read.age())
         && stalest.last_read.age() > STOCK_AGE_MAX
-        && let Ok(stock) = store.stock(stalest.id.activity).await
+        && let Ok(stock) = store.stock_in(Lane::Spare, stalest.id.activity).await
     {
         stalest.last_read.record(&stock);
     }
 
     let ids = Vec::from_iter(batch.iter().map(|lookup| lookup.id));
-    let orders = store.booked_orders(&ids).await?;
+    let orders = store.booked_orders(Lane::Spare, &ids).await?;
     let by_id: HashMap<_, _> = orders.into_iter().map(|order| (order.id, order)).collect();
     Ok(ids.iter().map(|id| by_id.get(id).cloned()).collect())
 }

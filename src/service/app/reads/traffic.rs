@@ -27,7 +27,7 @@ impl App {
         now: Timestamp,
     ) -> Result<Vec<Traffic>, Refusal> {
         let ids: Vec<_> = activities.iter().map(|each| each.settings.id).collect();
-        let rates = self.store.for_reports().order_rates(&ids, now).await?;
+        let rates = self.store.order_rates(&ids, now).await?;
 
         // Concurrent reads let an unresponsive Redis cost only one timeout.
         let backlogs = activities

@@ -44,7 +44,7 @@ impl App {
         activities: &[ActivitySnapshot],
     ) -> Result<Vec<Oversold>, Refusal> {
         let ids: Vec<_> = activities.iter().map(|each| each.settings.id).collect();
-        let corrected = self.store.for_reports().corrected_to_zero(&ids).await?;
+        let corrected = self.store.corrected_to_zero(&ids).await?;
 
         let sums = activities.iter().map(|each| {
             let activity = &each.settings;

@@ -15,9 +15,9 @@ use crate::app::{App, lock};
 use crate::domain::activity::{Activity, LockScope, Sku, UserId};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState};
+use crate::domain::order::{Change, CloseReason, NewOrder, Order, OrderId, OrderState, Verdict};
 use crate::metric;
-use crate::store::StoreError;
+use crate::store::{Lane, StoreError};
 
 pub(in crate::app) const JOB: &str = "order expiry";
 /// The most orders that one critical section closes, which bounds the delay for buyers.
@@ -162,7 +162,7 @@ impl App {
             .map(|(activity, failure)| (*activity, failure.orders.clone()))
             .collect();
         for (activity, ids) in failures {
-            let orders = self.store.booked_orders(&ids).await?;
+            let orders = self.store.booked_orders(Lane::Shared, &ids).await?;
             if orders
                 .iter()
                 .all(|order| order.status != OrderState::PendingPayment)
@@ -211,7 +211,11 @@ impl OpenSale {
         reason: CloseReason,
     ) -> Result<(), StoreError> {
         let closed = self.apply(&Change::Close(&orders, reason)).await?;
-        let closed: Vec<NewOrder> = closed.iter().flatten().map(Into::into).collect();
+        let closed: Vec<NewOrder> = closed
+            .iter()
+            .filter_map(Verdict::order)
+            .map(Into::into)
+            .collect();
         metrics::counter!(metric::ORDERS_CLOSED, "reason" => reason.to_string())
             .increment(closed.len() as u64);
         if let Some(gate) = self.gate() {

@@ -3,7 +3,7 @@
 use crate::app::App;
 use crate::domain::error::Refusal;
 use crate::domain::order::{
-    Change, NewOrder, Order, OrderId, OrderState, REFUND_REASON, RefundedUnits,
+    Change, NewOrder, Order, OrderId, OrderState, REFUND_REASON, RefundedUnits, Verdict,
 };
 use crate::metric;
 
@@ -37,11 +37,8 @@ impl App {
     ) -> Result<Option<Order>, Refusal> {
         let sale = self.sale(order.activity_id).await?;
         let task = self.tasks.spawn(async move {
-            let Some(closed) = sale
-                .apply(&Change::Refund(&order, units))
-                .await?
-                .pop()
-                .flatten()
+            let Some(Verdict::Written(closed)) =
+                sale.apply(&Change::Refund(&order, units)).await?.pop()
             else {
                 return Ok(None);
             };

@@ -16,7 +16,7 @@ use crate::app::{ActivitySnapshot, App, lock};
 use crate::domain::activity::Activity;
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::store::{Record, TRANSACTION_MAX};
+use crate::store::{Lane, Record, TRANSACTION_MAX};
 use crate::tally::process_time_ms;
 
 /// An order that is older than this has committed, or never will.
@@ -102,7 +102,7 @@ impl App {
         let started_at = Instant::now();
         loop {
             let _left_to_the_job = timeout(SAVE_TIMEOUT, self.save_results()).await;
-            let record = self.store.for_reports().record(activity).await?;
+            let record = self.store.record(activity).await?;
             let is_behind = record.as_ref().is_some_and(|record| {
                 !record.has_gap
                     && (settled_orders..orders).contains(&possible_orders(&record.tally))
@@ -148,8 +148,8 @@ impl State {
         activity: &Activity,
         started_at: Instant,
     ) -> Result<Performance, Refusal> {
-        let store = &app.store.for_reports();
-        let now = store.now().await?;
+        let store = &app.store;
+        let now = store.now_in(Lane::Report).await?;
         self.follow_clock(now);
         let settled = self.settled.get_or_insert_with(|| Replay::start(activity));
         settled

@@ -9,9 +9,9 @@ use crate::app::payments::Deductions;
 use crate::app::reserve::gate_client::GateClient;
 use crate::app::waiting::line::{Entry, Line, LockTurns, workers};
 use crate::domain::activity::Activity;
-use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON};
+use crate::domain::order::{Change, NewOrder, Order, Payment, SOLD_OUT_REASON, Verdict};
 use crate::metric;
-use crate::store::{Store, StoreError, Tickets};
+use crate::store::{BatchPermit, Session, Store, StoreError, Tickets, Workload};
 use crate::strategy::{Applied, Family, Strategy};
 use crate::tally::{Recorder, count_conflict};
 
@@ -31,22 +31,21 @@ pub(super) struct StockWriter {
 
 impl StockWriter {
     pub(crate) async fn apply(&self, change: &Change<'_>) -> Applied {
-        self.strategy
-            .apply(&self.store, &self.activity, change)
-            .await
+        let session = Session::new(&self.store, Workload::Stock(self.activity.id));
+        self.strategy.apply(&session, &self.activity, change).await
     }
 
-    /// Runs the critical section for `orders` on `store`, and records it in the sale's results.
-    pub(crate) async fn book(&self, store: &Store, orders: &[Arc<NewOrder>]) -> Applied {
+    /// Runs the critical section for `orders` in `session`, and records it in the sale's results.
+    pub(crate) async fn book(&self, session: &Session<'_>, orders: &[Arc<NewOrder>]) -> Applied {
         self.recorder.count_batch(orders.len());
         let change = Change::Book(orders);
         let critical_section = async {
-            let booked = self.strategy.apply(store, &self.activity, &change).await;
+            let booked = self.strategy.apply(session, &self.activity, &change).await;
             if matches!(booked, Err(StoreError::Conflict)) {
                 count_conflict();
             }
-            if let Some(order) = booked.iter().flatten().flatten().next() {
-                store.confirm(order);
+            if let Some(order) = booked.iter().flatten().find_map(Verdict::order) {
+                self.store.confirm(order);
             }
             booked
         };
@@ -59,18 +58,20 @@ impl StockWriter {
             let writer = Arc::clone(&self);
             let lock_turns = lock_turns.clone();
             async move {
-                let (store, lock_turn) = match writer.activity.strategy.spec().family {
-                    Family::Database | Family::Gate => (writer.store.wait_for_turn().await, None),
+                let (permit, lock_turn) = match writer.activity.strategy.spec().family {
+                    Family::Database | Family::Gate => {
+                        (writer.store.permits().for_batch().await, None)
+                    }
                     Family::Lock => (
-                        writer.store.clone(),
-                        Some(lock_turns.next(writer.store.is_pool_busy()).await),
+                        BatchPermit::default(),
+                        Some(lock_turns.next(writer.store.permits().are_taken()).await),
                     ),
                     // A control must be free to race.
-                    Family::Control => (writer.store.clone(), None),
+                    Family::Control => (BatchPermit::default(), None),
                 };
                 move |batch| {
                     let _held = &lock_turn;
-                    Arc::clone(&writer).book_batch(store.clone(), batch)
+                    Arc::clone(&writer).book_batch(permit.clone(), batch)
                 }
             }
         })
@@ -91,7 +92,10 @@ impl StockWriter {
 
     async fn pay_batch(self: Arc<Self>, payments: Vec<(Order, Payment)>) -> Applied {
         let decided = self.apply(&Change::Pay(&payments)).await?;
-        let closed = decided.iter().flatten().filter(|order| !order.is_live());
+        let closed = decided
+            .iter()
+            .filter_map(Verdict::order)
+            .filter(|order| !order.is_live());
         metrics::counter!(metric::ORDERS_CLOSED, "reason" => SOLD_OUT_REASON)
             .increment(closed.count() as u64);
         Ok(decided)
@@ -99,9 +103,9 @@ impl StockWriter {
 
     async fn book_batch(
         self: Arc<Self>,
-        store: Store,
+        permit: BatchPermit,
         batch: Vec<Entry<Arc<NewOrder>>>,
-    ) -> Applied {
+    ) -> Result<Vec<Option<Order>>, StoreError> {
         let tickets = Tickets(batch.iter().map(|entry| entry.ticket.clone()).collect());
         let orders = Vec::from_iter(batch.into_iter().map(|entry| entry.purchase));
         // After the sell-out, queued purchases share a fresh pre-check instead of each taking the lock.
@@ -109,12 +113,12 @@ impl StockWriter {
             return Ok(vec![None; orders.len()]);
         }
 
-        let store = store.with_tickets(tickets);
-        let booked = match self.book(&store, &orders).await {
+        let session = Session::for_batch(&self.store, self.activity.id, &permit, tickets);
+        let booked = match self.book(&session, &orders).await {
             // These refusals do not apply to replays in the batch, so each purchase is checked on
             // its own.
             Err(StoreError::Conflict | StoreError::Rejected(_)) => vec![None; orders.len()],
-            applied => applied?,
+            applied => applied?.iter().map(|it| it.order().cloned()).collect(),
         };
         if let Some(client) = &self.gate_client {
             client.gate.booked(booked.iter().flatten());

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::{ACTIVITY, COLUMNS};
 use crate::domain::activity::{Activity, ActivityFilter, ActivityState, Group, Phase, Position};
 use crate::store::settings::READER_VERSION;
-use crate::store::{Store, StoreError, text};
+use crate::store::{Lane, Plan, Store, StoreError, text};
 
 type Listed = (Activity, ActivityState);
 
@@ -20,8 +20,15 @@ impl Store {
         limit: i64,
     ) -> Result<Vec<Listed>, StoreError> {
         let select = page_query(filter, "TRUE");
-        self.read_page_by_id(&ACTIVITY, &select, &id_bound(after), limit)
-            .await
+        self.read_page_by_id(
+            Lane::List,
+            Plan::Any,
+            &ACTIVITY,
+            &select,
+            &id_bound(after),
+            limit,
+        )
+        .await
     }
 
     /// Lists activities by [`Group`], and in descending order of id within each.
@@ -73,7 +80,7 @@ impl Store {
     ) -> Result<Vec<Listed>, StoreError> {
         let condition = group_condition(group);
         let select = page_query(filter, &condition);
-        self.read_page(&ACTIVITY, limit, |last_row| {
+        self.read_page(Lane::List, Plan::Any, &ACTIVITY, limit, |last_row| {
             let after = last_row.map_or(Ok(id_bound(after)), |row| text(row, "id"))?;
             let mut statement = self.dialect.sql(&select);
             for _parameter in condition.matches('?') {

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::{BookingBatch, Commit, in_insertion_order, keep_inserted};
 use crate::domain::activity::{Activity, Sku};
-use crate::domain::order::{Order, Transition};
+use crate::domain::order::{Transition, Verdict};
 use crate::store::dialect::to_json;
 use crate::store::event::EventRow;
 use crate::store::script::{Literal, Script, Stop};
@@ -18,14 +18,14 @@ use crate::store::tag::{INSERT_ORDERS, LOCK_STOCK, WRITE_STOCK};
 use crate::store::{Fence, StockWrite, StoreError, Tx, Written};
 
 impl Tx {
-    /// Writes the batch's orders, events and stock counts, and returns one entry per purchase.
+    /// Writes the batch's orders, events and stock counts, and returns a verdict per purchase.
     pub(in crate::store) async fn book_with_script(
         &mut self,
         activity: &Activity,
         mut batch: BookingBatch<'_>,
         write: StockWrite,
         commit: Commit,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+    ) -> Result<Vec<Verdict>, StoreError> {
         let is_written = self.written_condition(&batch, write, commit);
         let mut script = self.script();
         batch.push_orders(&mut script);
@@ -33,11 +33,11 @@ impl Tx {
         let mut result = self.run_script(script, &batch.ids(), commit).await;
 
         if matches!(result, Err(Stop::Duplicate)) {
-            let orders = in_insertion_order(&batch.orders);
+            let orders = in_insertion_order(&batch.verdicts);
             let inserted = self
                 .insert_orders(&orders, Transition::Book.target())
                 .await?;
-            batch.orders = keep_inserted(batch.orders, &inserted);
+            batch.verdicts = keep_inserted(batch.verdicts, &inserted);
 
             let mut script = self.script();
             self.push_effects(&mut script, activity, &batch, write, &is_written);
@@ -45,7 +45,7 @@ impl Tx {
         }
 
         match result {
-            Ok(()) => Ok(batch.orders),
+            Ok(()) => Ok(batch.verdicts),
             Err(Stop::Assertion) => Err(write.rejected()),
             Err(stop) => Err(stop.into()),
         }
@@ -82,7 +82,7 @@ impl Tx {
         batch.push_events(script);
         let sells = self.dialect.render(self.still_sells());
 
-        for (sku, delta) in Written::units(Transition::Book, batch.deduct, &batch.orders) {
+        for (sku, delta) in Written::units(Transition::Book, batch.deduct, &batch.verdicts) {
             let row = format!(
                 "activity_id = '{}' AND sku = {}",
                 batch.activity,
@@ -100,7 +100,7 @@ impl Tx {
 
 impl BookingBatch<'_> {
     fn ids(&self) -> Vec<Uuid> {
-        let orders = self.orders.iter().flatten();
+        let orders = self.verdicts.iter().filter_map(Verdict::order);
         orders.map(|order| order.id.purchase).collect()
     }
 
@@ -113,7 +113,7 @@ impl BookingBatch<'_> {
         let created_at = self.stock.now.as_millisecond();
         let deadline = self.pay_deadline.as_millisecond();
 
-        let rows = in_insertion_order(&self.orders).into_iter().map(|order| {
+        let rows = in_insertion_order(&self.verdicts).into_iter().map(|order| {
             let id = order.id.purchase;
             let user = Literal(&order.user_id);
             let cart = Literal(to_json(&order.lines));
@@ -138,11 +138,15 @@ impl BookingBatch<'_> {
             return;
         }
         let due_at = self.stock.now.as_millisecond();
-        let rows = self.orders.iter().flatten().map(|order| {
-            let EventRow { id, payload, .. } = EventRow::new(order, None);
-            let payload = Literal(payload);
-            from_fn(move |f| write!(f, "'{id}', '{}', {payload}, {due_at}", order.id))
-        });
+        let rows = self
+            .verdicts
+            .iter()
+            .filter_map(Verdict::order)
+            .map(|order| {
+                let EventRow { id, payload, .. } = EventRow::new(order, None);
+                let payload = Literal(payload);
+                from_fn(move |f| write!(f, "'{id}', '{}', {payload}, {due_at}", order.id))
+            });
         script.push_insert("INSERT INTO outbox (id, order_id, payload, next_at)", rows);
     }
 

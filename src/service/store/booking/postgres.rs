@@ -20,7 +20,7 @@ use sqlx::any::AnyRow;
 use strum::{EnumIter, IntoEnumIterator};
 
 use super::{AGE_MAX_MS, BookingBatch, Commit, in_insertion_order, keep_inserted};
-use crate::domain::order::{Order, Transition};
+use crate::domain::order::{Transition, Verdict};
 use crate::store::dialect::{list, statement, to_json};
 use crate::store::event::EventRow;
 use crate::store::tag::{AUTOCOMMIT, INSERT_ORDERS, WRITE_STOCK};
@@ -59,14 +59,17 @@ enum Shape {
 }
 
 impl BookingBatch<'_> {
-    /// Returns one entry per purchase, given the rows that the batch's statement returned.
-    pub(crate) fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Option<Order>>, StoreError> {
+    /// Returns a verdict per purchase, given the rows that the batch's statement returned.
+    pub(crate) fn into_booked(self, rows: &[AnyRow]) -> Result<Vec<Verdict>, StoreError> {
         let Some(row) = rows.first() else {
-            return Ok(keep_inserted(self.orders, &HashSet::new()));
+            return Ok(keep_inserted(self.verdicts, &HashSet::new()));
         };
         Ok(match row.try_get::<Option<String>, _>("booked_ids")? {
-            Some(ids) => keep_inserted(self.orders, &ids.split(' ').flat_map(str::parse).collect()),
-            None => self.orders,
+            Some(ids) => keep_inserted(
+                self.verdicts,
+                &ids.split(' ').flat_map(str::parse).collect(),
+            ),
+            None => self.verdicts,
         })
     }
 
@@ -81,7 +84,7 @@ impl BookingBatch<'_> {
         static ONE: Template = Template::new(|_| sql(Shape::OneLine));
         static MANY: Template = Template::new(|_| sql(Shape::SeveralSkus));
 
-        let insert = if self.orders.iter().flatten().count() == 1 {
+        let insert = if self.verdicts.iter().filter_map(Verdict::order).count() == 1 {
             &ONE
         } else {
             &MANY
@@ -98,7 +101,7 @@ impl BookingBatch<'_> {
     ) -> Statement {
         static SQL: LazyLock<HashMap<Variant, String>> = LazyLock::new(Variant::render_all);
 
-        let orders = || self.orders.iter().flatten();
+        let orders = || self.verdicts.iter().filter_map(Verdict::order);
         let lines = || orders().flat_map(|order| &order.lines);
         let purchases = orders().flat_map(|order| order.lines.iter().map(|_| order.id.purchase));
         let first_sku = lines().next().map(|line| &line.sku);
@@ -134,7 +137,7 @@ impl BookingBatch<'_> {
     }
 
     fn bind_orders(&self, statement: Statement) -> Statement {
-        let orders = in_insertion_order(&self.orders);
+        let orders = in_insertion_order(&self.verdicts);
         let events: Vec<_> = orders
             .iter()
             .map(|order| EventRow::new(order, None))

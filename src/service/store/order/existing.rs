@@ -9,13 +9,14 @@ use crate::domain::activity::UserId;
 use crate::domain::order::{NewOrder, Order};
 use crate::store::dialect::list;
 use crate::store::tag::FIND_ORDERS;
-use crate::store::{Dialect, Store, StoreError, Template, bind_all, placeholders};
+use crate::store::{Dialect, Lane, Plan, Store, StoreError, Template, bind_all, placeholders};
 
 impl Store {
     /// Returns the orders that have the same id as one of the purchases, and their users' live
     /// orders.
     pub async fn orders_of(
         &self,
+        lane: Lane<'_>,
         activity: Uuid,
         new: &[Arc<NewOrder>],
     ) -> Result<Vec<Order>, StoreError> {
@@ -36,7 +37,7 @@ impl Store {
             let select = bind_all(select, &purchases).bind(activity);
             bind_all(bind_all(select, &users), &purchases)
         };
-        let rows = self.rows(select).await?;
+        let rows = self.rows_in(lane, Plan::Any, select).await?;
         rows.iter().map(|row| self.decode(&ORDER, row)).collect()
     }
 }

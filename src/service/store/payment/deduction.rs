@@ -7,20 +7,19 @@ use uuid::Uuid;
 
 use super::{LockedOrders, OrderPayment, PaymentOutcome};
 use crate::domain::activity::Activity;
-use crate::domain::order::{Order, Payment, SOLD_OUT_REASON, Transition};
+use crate::domain::order::{Order, Payment, SOLD_OUT_REASON, Transition, Verdict};
 use crate::store::order::{ORDER, by_order_id};
 use crate::store::{Stock, StoreError, Tx, time};
 
 impl Tx {
-    /// Pays each unpaid order that `stock` covers, and closes the other unpaid ones. Returns one
-    /// entry per payment, with `None` for a known transaction, an order that is not payable, or
-    /// one that is locked and would delay the others.
+    /// Pays each unpaid order that `stock` covers, and closes the other unpaid ones. The verdict is a conflict
+    /// for a known transaction, an order that is not payable, or one that is locked and would delay the others.
     pub(in crate::store) async fn pay_from_stock(
         &mut self,
         activity: &Activity,
         payments: &[(Order, Payment)],
         stock: &Stock,
-    ) -> Result<Vec<Option<Order>>, StoreError> {
+    ) -> Result<Vec<Verdict>, StoreError> {
         if payments.is_empty() {
             return Ok(Vec::new());
         }
@@ -32,7 +31,7 @@ impl Tx {
             .lock_orders_to_pay(&payments, LockedOrders::Skip)
             .await?;
         let Some(first) = rows.first() else {
-            return Ok(vec![None; payments.len()]);
+            return Ok(vec![Verdict::Conflict; payments.len()]);
         };
         let now = time(first, "now_ms")?;
         let mut undecided = by_order_id(&rows);
@@ -43,7 +42,7 @@ impl Tx {
             .collect();
 
         let mut remaining = stock.clone();
-        let mut results = vec![None; payments.len()];
+        let mut results = vec![Verdict::Conflict; payments.len()];
         let mut payment_rows = Vec::new();
         for (payment, result) in payments.iter().zip(&mut results) {
             let Some(row) = undecided.get(&payment.order) else {
@@ -63,11 +62,14 @@ impl Tx {
                 order.close(SOLD_OUT_REASON, now);
                 payment_rows.push(payment.row(PaymentOutcome::RefundDue));
             }
-            *result = Some(order);
+            *result = Verdict::Written(order);
         }
 
-        let (paid, closed): (Vec<_>, Vec<_>) =
-            results.iter().flatten().cloned().partition(Order::is_live);
+        let (paid, closed): (Vec<_>, Vec<_>) = results
+            .iter()
+            .filter_map(Verdict::order)
+            .cloned()
+            .partition(Order::is_live);
         self.mark_paid(&paid, now).await?;
         self.insert_deductions(&paid, now).await?;
         self.mark_closed(&closed, SOLD_OUT_REASON, now).await?;

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::{CLOSED_DETECTION, IdleList, Pool, Session};
 use crate::store::connector::Connector;
 use crate::store::dialect::Statement;
-use crate::store::places::Place;
+use crate::store::permits::Permit;
 use crate::store::script::{Reply, Script, Stop};
 use crate::store::write_failures::WriteKind;
 use crate::store::{Outage, StoreError};
@@ -37,7 +37,7 @@ pub(in crate::store) struct Connection {
     route: Route,
     connector: Connector,
     idle: IdleList,
-    _place: Place,
+    _permit: Permit,
 }
 
 /// How a statement has to be sent.
@@ -53,7 +53,7 @@ enum Route {
 }
 
 impl Connection {
-    pub(super) fn new(pool: &Pool, session: Session, place: Place) -> Self {
+    pub(super) fn new(pool: &Pool, session: Session, permit: Permit) -> Self {
         let route = if pool.connector.is_behind_pooler() {
             Route::Pooler
         } else {
@@ -66,7 +66,7 @@ impl Connection {
             route,
             connector: pool.connector.clone(),
             idle: pool.idle.clone(),
-            _place: place,
+            _permit: permit,
         }
     }
 

@@ -7,8 +7,9 @@ use futures::future::join_all;
 
 use super::{Held, Lock, fence_and_read};
 use crate::domain::activity::{Activity, Guard, LockTerms, Sku, sku_lock_id};
+use crate::domain::busy::BusyCause;
 use crate::domain::order::Change;
-use crate::store::{FencedRows, Store, StoreError};
+use crate::store::{FencedRows, Session, StoreError};
 use crate::strategy::Applied;
 use crate::tally::{time_lock_hold, time_lock_wait};
 
@@ -18,21 +19,21 @@ struct Locks<'a>(BTreeMap<&'a Sku, Box<dyn Held>>);
 
 pub(super) async fn apply(
     source: &dyn Lock,
-    store: &Store,
+    session: &Session<'_>,
     activity: &Activity,
     change: &Change<'_>,
 ) -> Applied {
     let mut locks = Locks::default();
     let acquired = time_lock_wait(activity.strategy, locks.acquire(source, activity, change)).await;
-    if let Err(error) = acquired.and_then(|()| store.claim_tickets()) {
+    if let Err(error) = acquired.and_then(|()| session.claim_tickets(BusyCause::LockWait)) {
         locks.release_all().await;
         return Err(error);
     }
 
     let critical_section = async {
         match activity.guard.unwrap_or_default() {
-            Guard::Fence => locks.write_fenced(store, activity, change).await,
-            Guard::None | Guard::Lease => locks.write_unfenced(store, activity, change).await,
+            Guard::Fence => locks.write_fenced(session, activity, change).await,
+            Guard::None | Guard::Lease => locks.write_unfenced(session, activity, change).await,
         }
     };
     let result = time_lock_hold(activity.strategy, critical_section).await;
@@ -73,19 +74,19 @@ impl<'a> Locks<'a> {
 
     async fn write_unfenced(
         &self,
-        store: &Store,
+        session: &Session<'_>,
         activity: &Activity,
         change: &Change<'_>,
     ) -> Applied {
-        let read = super::read(store, activity, self).await?;
-        super::write(store, activity, change, &read, self).await
+        let read = super::read(session, activity, self).await?;
+        super::write(session, activity, change, &read, self).await
     }
 
     /// Tokens of different locks are not comparable, so each row is claimed and checked with the
     /// token of its own lock. One stale token rolls back the whole cart.
     async fn write_fenced(
         &self,
-        store: &Store,
+        session: &Session<'_>,
         activity: &Activity,
         change: &Change<'_>,
     ) -> Applied {
@@ -95,13 +96,13 @@ impl<'a> Locks<'a> {
                 activity: activity.id,
                 sku: Some(sku),
             };
-            reads.insert(sku, fence_and_read(store, row, &**lock).await?);
+            reads.insert(sku, fence_and_read(session, row, &**lock).await?);
         }
         let Some(first) = reads.values().next() else {
             return Ok(Vec::new());
         };
         if reads.len() == 1 {
-            return store
+            return session
                 .apply(activity, change, &first.stock, first.write)
                 .await;
         }
@@ -111,7 +112,7 @@ impl<'a> Locks<'a> {
             .values()
             .flat_map(|read| read.stock.skus.clone())
             .collect();
-        let mut tx = store.begin().await?;
+        let mut tx = session.begin().await?;
         let written = tx.write(activity, change, &stock).await?;
         for (sku, &delta) in &written.units {
             let read = reads.get(sku).ok_or(StoreError::Internal)?;
@@ -119,7 +120,7 @@ impl<'a> Locks<'a> {
                 .await?;
         }
         tx.commit().await?;
-        Ok(written.orders)
+        Ok(written.verdicts)
     }
 }
 

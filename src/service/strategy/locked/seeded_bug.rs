@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use super::{Held, Lock, read, write};
 use crate::domain::activity::Activity;
 use crate::domain::order::Change;
-use crate::store::{Store, StoreError};
+use crate::store::{Session, StoreError};
 use crate::strategy::{Applied, Flaw, Strategy};
 
 /// The locked critical section with one bug in it.
@@ -24,10 +24,15 @@ struct ApparentLock {
 
 #[async_trait]
 impl<L: Lock> Strategy for WithBug<L> {
-    async fn apply(&self, store: &Store, activity: &Activity, change: &Change<'_>) -> Applied {
+    async fn apply(
+        &self,
+        session: &Session<'_>,
+        activity: &Activity,
+        change: &Change<'_>,
+    ) -> Applied {
         let mut stale_counts = None;
         if self.bug == Flaw::ReadBeforeLock {
-            stale_counts = Some(store.stock(activity.id).await?.skus);
+            stale_counts = Some(session.stock(activity.id).await?.skus);
         }
 
         let real = self.lock.acquire(activity).await?;
@@ -40,9 +45,9 @@ impl<L: Lock> Strategy for WithBug<L> {
         }
 
         let result: Result<_, StoreError> = async {
-            let mut read = read(store, activity, &lock).await?;
+            let mut read = read(session, activity, &lock).await?;
             read.stock.skus = stale_counts.unwrap_or(read.stock.skus);
-            write(store, activity, change, &read, &lock).await
+            write(session, activity, change, &read, &lock).await
         }
         .await;
         lock.release_real().await;

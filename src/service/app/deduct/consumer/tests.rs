@@ -273,7 +273,12 @@ impl Simulation {
         let totals = self.queue.totals().await.unwrap();
         let redis = self.queue.inspect().await.unwrap();
         let activity = self.sale.activity.id;
-        let known = self.sale.store.orders_of(activity, &orders).await.unwrap();
+        let known = self
+            .sale
+            .store
+            .orders_of(Lane::Shared, activity, &orders)
+            .await
+            .unwrap();
         let mut unbooked = orders.clone();
         unbooked.retain(|order| known.iter().all(|known| known.id != order.id));
 

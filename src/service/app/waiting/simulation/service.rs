@@ -18,7 +18,7 @@ use crate::app::waiting::caller::Caller;
 use crate::app::waiting::line::{Entry, Line, LockTurns};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::store::{Places, StoreError, Tickets, Workload};
+use crate::store::{BatchPermit, Dialect, Lane, Permits, StoreError, Tickets, Workload};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// The longest wait for a row lock or a write permit.
@@ -50,7 +50,9 @@ pub(crate) struct Setup {
 #[derive(Clone)]
 pub(crate) struct Database {
     setup: Arc<Setup>,
-    places: Places,
+    places: Arc<Permits>,
+    permit: BatchPermit,
+    is_spare: bool,
     started: Instant,
 }
 
@@ -83,11 +85,13 @@ impl Setup {
     pub(crate) fn start(&self) -> Vec<Arc<Sale>> {
         let database = Database {
             setup: Arc::new(self.clone()),
-            places: Places::new(self.pool),
+            places: Arc::new(Permits::new(Dialect::Postgres, self.pool)),
+            permit: BatchPermit::default(),
+            is_spare: false,
             started: Instant::now(),
         };
         let reader = Database {
-            places: database.places.spare(),
+            is_spare: true,
             ..database.clone()
         };
         let replays = Arc::new(Batcher::new("replay", 1024, 1, move |batch| {
@@ -99,8 +103,16 @@ impl Setup {
 }
 
 impl Database {
+    fn lane(&self) -> Lane<'_> {
+        if self.is_spare {
+            Lane::Spare
+        } else {
+            Lane::Batch(&self.permit)
+        }
+    }
+
     async fn wait_for_turn(mut self) -> Self {
-        self.places = self.places.wait_for_turn().await;
+        self.permit = self.places.for_batch().await;
         self
     }
 
@@ -112,7 +124,7 @@ impl Database {
     }
 
     async fn statement(&self) -> Result<(), StoreError> {
-        let _place = self.places.take().await?;
+        let _place = self.places.for_statement(self.lane()).await?;
         self.round_trip().await;
         Ok(())
     }
@@ -146,9 +158,9 @@ impl Database {
         let wait = LOCK_TIMEOUT.min(last_deadline - Instant::now());
         let _permit = self
             .places
-            .write_permit(Workload::Stock(rows.id), wait)
+            .for_write(self.lane(), Workload::Stock(rows.id), wait)
             .await?;
-        let _place = self.places.take().await?;
+        let _place = self.places.for_statement(self.lane()).await?;
         if !tickets.claim_all() {
             return Err(StoreError::TimedOut(BusyCause::QueueWait));
         }
@@ -280,7 +292,7 @@ impl Sale {
         let _permit = self
             .database
             .places
-            .write_permit(Workload::Payment(self.rows.id), LOCK_TIMEOUT)
+            .for_write(Lane::Shared, Workload::Payment(self.rows.id), LOCK_TIMEOUT)
             .await?;
         self.database.statement().await
     }
