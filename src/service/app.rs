@@ -1,18 +1,21 @@
 //! The application layer: purchases, payments, changes to activities, and background jobs.
 //!
-//! The stages of a sale are `limit`, `deduplicate`, `reserve`, `deduct`, `outbox`, `payments`, `restock` and
-//! `reconcile`. `purchase` takes a request through the first four, and `waiting` decides who waits and who is refused.
-//! `results` reports how a sale has performed.
+//! A purchase enters at `purchase`, and `checkout` takes it through `rate_limit`, `deduplicate`, its sale's `queue`
+//! and `reserve`. The later stages of a sale are `deduct` (for async booking), `outbox`, `payments`, `restock` and
+//! `reconcile`. `results` reports how a sale has performed.
 
 mod batch;
+mod checkout;
 mod deduct;
 mod deduplicate;
 mod durability;
 mod jobs;
-mod limit;
+mod options;
 mod outbox;
 mod payments;
 mod purchase;
+mod queue;
+mod rate_limit;
 mod reads;
 mod reconcile;
 mod refusal;
@@ -22,15 +25,14 @@ mod results;
 mod sale;
 mod stalls;
 mod timer;
-mod waiting;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-pub(crate) use deduct::booking::Outcome;
 pub(crate) use jobs::start_jobs;
+pub(crate) use options::QueueOptions;
 pub(crate) use reads::ActivitySnapshot;
 pub(crate) use reads::traffic::Traffic;
 pub(crate) use reconcile::Reconciliation;
@@ -40,7 +42,6 @@ pub(crate) use results::report::Performance;
 use sale::OpenSale;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
-pub(crate) use waiting::options::QueueOptions;
 
 use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
 use crate::domain::error::Refusal;
@@ -63,7 +64,7 @@ pub struct App {
     pub tasks: TaskTracker,
     pub(crate) reads: reads::Reads,
     payments: payments::Payments,
-    replays: deduplicate::Replays,
+    replays: Arc<deduplicate::Replays>,
     relay: Option<tokio::sync::Mutex<outbox::Relay>>,
     open_sales: RwLock<HashMap<Uuid, Arc<OpenSale>>>,
     /// When the database last passed its health check.
@@ -87,7 +88,6 @@ pub struct App {
     consumer_name: Option<String>,
     /// The current activities with async booking.
     queued_sales: Mutex<Vec<Arc<OpenSale>>>,
-    handler: Box<dyn purchase::Handler>,
     recorders: results::Recorders,
     result_writer: tokio::sync::Mutex<results::Writer>,
     result_readers: results::Readers,
@@ -100,11 +100,7 @@ impl App {
         Self {
             reads: reads::Reads::new(store.clone()),
             payments: payments::Payments::new(store.clone()),
-            replays: deduplicate::Replays::new(store.clone()),
-            handler: match servers.instruments.substitute.clone() {
-                Some(substitute) => Box::new(substitute),
-                None => Box::new(purchase::Checkout),
-            },
+            replays: Arc::new(deduplicate::Replays::new(Arc::new(store.clone()))),
             store,
             servers,
             retention,

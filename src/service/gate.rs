@@ -34,7 +34,7 @@ use async_trait::async_trait;
 pub use connection::{Redis, Server};
 pub use error::GateError;
 pub(crate) use patience::with_patience;
-pub(crate) use queue::{Delivery, Queue, Totals};
+pub(crate) use queue::{Delivery, OrderStream, Totals};
 #[cfg(test)]
 pub(crate) use reconcile::Reading;
 pub(crate) use reconcile::{Reconciled, reconcile_one, reconcile_shard};
@@ -81,7 +81,7 @@ pub(crate) trait Admit: Debug + Send + Sync {
     /// queues the admitted orders in the same atomic step.
     async fn enqueue(
         &self,
-        queue: &Queue,
+        queue: &OrderStream,
         backlog_max: i64,
         orders: &[Arc<NewOrder>],
     ) -> RedisResult<Option<Vec<Admission>>>;
@@ -154,7 +154,7 @@ impl Gate {
             .pop()
             .ok_or(StoreError::Internal)??;
         if contents.has_queue {
-            let queued = Queue::of(self).oldest(HOLDS_MAX).await?;
+            let queued = OrderStream::of(self).oldest(HOLDS_MAX).await?;
             contents.snapshot.holds.extend(queued);
         }
         Ok(contents.snapshot)

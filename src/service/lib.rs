@@ -4,7 +4,7 @@
 //! `strategy` to `gate` (admission in Redis) and `store` (the database). `sink` delivers events.
 //! [`domain`] has the rules of a sale, without I/O, and `tally` measures how each sale performs.
 //!
-//! Start at [`serve::run`], or at `app/purchase.rs` for one purchase. The service knows nothing of the
+//! Start at [`serve::run`], or at `app/checkout.rs` for one purchase. The service knows nothing of the
 //! tools that test it, apart from the [`Instruments`](strategy::Instruments) that it receives at startup.
 
 mod app;

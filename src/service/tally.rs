@@ -25,6 +25,7 @@ pub(crate) struct Tally {
     /// The responses by the name of their `PurchaseOutcome`.
     pub responses: BTreeMap<Cow<'static, str>, Responses>,
     /// The `busy` responses by the name of their cause.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub busy_causes: BTreeMap<Cow<'static, str>, u64>,
     pub winner_latency_us: Distribution,
     pub loser_latency_us: Distribution,

@@ -1,13 +1,12 @@
 //! Coalesces concurrent requests: items that arrive during one call share the next call.
 
+mod size;
 mod split;
 
 use std::collections::HashMap;
 use std::future::ready;
 use std::hash::Hash;
 use std::iter::{from_fn, once};
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,20 +15,17 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
+pub(super) use self::size::{BatchRun, BatchSize};
 pub(super) use self::split::run_in_parts;
 use super::lock;
 use crate::domain::busy::BusyCause;
 use crate::metric;
-use crate::store::StoreError;
+use crate::store::{StoreError, Ticket};
 
-/// Callers receive `Busy` when this many items are queued.
+/// A queue refuses further items when it has this many.
 pub(super) const QUEUE_MAX: usize = 10_000;
-/// They also receive it if an item without a deadline has been queued for longer when its turn comes.
+/// An item without a deadline of its own is refused if it has been queued for longer.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
-/// A batch that times out after this long may be too large for the statement timeout, which is
-/// longer than the database's lock timeout. Later batches are then smaller, and grow again while
-/// they take less than half of this time.
-const SLOW: Duration = Duration::from_secs(4);
 
 /// A queue of items `T` that are processed in batches, each yielding a result `R`.
 #[derive(Debug)]
@@ -39,9 +35,7 @@ pub(crate) struct Batcher<T, R> {
 
 struct Request<T, R> {
     item: T,
-    deadline: Instant,
-    /// The worker takes the item by sending on this, and the caller withdraws it by closing it.
-    taken: Option<oneshot::Sender<()>>,
+    ticket: Ticket,
     reply: oneshot::Sender<Result<R, StoreError>>,
 }
 
@@ -58,16 +52,16 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     where
         F: Future<Output = Result<Vec<R>, StoreError>> + Send + 'static,
     {
-        Self::taking_turns(name, size, workers, move || ready(call.clone()))
+        Self::with_permits(name, size, workers, move || ready(call.clone()))
     }
 
-    /// Like [`Self::new`], but a worker forms its batch only once `wait_for_turn` has returned the
+    /// Like [`Self::new`], but a worker forms its batch only once `wait_for_permit` has returned the
     /// function to call. Batches therefore grow during that wait, and contain no item that expired in it.
-    pub(crate) fn taking_turns<W, C, F>(
+    pub(crate) fn with_permits<W, C, F>(
         name: &'static str,
         size: usize,
         workers: usize,
-        wait_for_turn: impl Fn() -> W + Clone + Send + 'static,
+        wait_for_permit: impl Fn() -> W + Clone + Send + 'static,
     ) -> Self
     where
         W: Future<Output = C> + Send,
@@ -76,34 +70,29 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     {
         let (queue, receiver) = mpsc::channel(QUEUE_MAX);
         let receiver = Arc::new(Mutex::new(receiver));
-        let limit = Arc::new(AtomicUsize::new(size));
+        let limit = Arc::new(std::sync::Mutex::new(BatchSize::new(size)));
         for _ in 0..workers {
             let limit = Arc::clone(&limit);
             let receiver = Arc::clone(&receiver);
-            let wait_for_turn = wait_for_turn.clone();
+            let wait_for_permit = wait_for_permit.clone();
             tokio::spawn(async move {
                 loop {
-                    // Holding this lock lets each queue wait for only one turn at a time.
+                    // Holding this lock lets each queue wait for only one permit at a time.
                     let mut waiting = receiver.lock().await;
                     let Some(first) = waiting.recv().await else {
                         return;
                     };
-                    let call = wait_for_turn().await;
+                    let call = wait_for_permit().await;
                     let requests = once(first).chain(from_fn(|| waiting.try_recv().ok()));
-                    let batch = take_batch(requests, limit.load(Relaxed), Instant::now());
+                    let size = lock(&limit).get();
+                    let batch = take_batch(requests, size);
                     drop(waiting);
 
                     if !batch.is_empty() {
                         metrics::histogram!(metric::BATCH_ORDERS, "queue" => name)
                             .record(batch.len() as f64);
-                        let items = batch.len();
-                        let started = Instant::now();
-                        let has_timed_out = process(batch, &call).await;
-                        if has_timed_out && started.elapsed() > SLOW {
-                            limit.store(items.div_ceil(2), Relaxed);
-                        } else if started.elapsed() < SLOW / 2 {
-                            limit.fetch_max(size.min(2 * items), Relaxed);
-                        }
+                        let run = process(batch, &call).await;
+                        lock(&limit).adapt(run);
                     }
                 }
             });
@@ -114,23 +103,20 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     /// Queues an item and waits for its result. If this is cancelled before its batch starts, the
     /// item is dropped.
     pub(crate) async fn submit(&self, item: T) -> Result<R, StoreError> {
-        let result = self.enqueue(item, Instant::now() + WAIT_MAX, None)?;
+        let result = self.enqueue(item, Ticket::new(Instant::now() + WAIT_MAX))?;
         result.await.unwrap_or(Err(StoreError::MayHaveCommitted))
     }
 
-    /// Like [`Self::submit`], but returns `Busy` at `deadline` unless the item's batch has started.
+    /// Like [`Self::submit`], but times out at `deadline` unless the item's batch has started.
     pub(crate) async fn submit_by(&self, item: T, deadline: Instant) -> Result<R, StoreError> {
-        let (take, mut taken) = oneshot::channel();
-        let mut result = self.enqueue(item, deadline, Some(take))?;
+        let ticket = Ticket::new(deadline);
+        let mut result = self.enqueue(item, ticket.clone())?;
         let result = match timeout_at(deadline, &mut result).await {
             Ok(result) => result,
-            Err(_elapsed) => {
-                taken.close();
-                taken
-                    .try_recv()
-                    .map_err(|_withdrawn| StoreError::TimedOut(BusyCause::QueueWait))?;
-                result.await
+            Err(_elapsed) if ticket.withdraw() => {
+                return Err(StoreError::TimedOut(BusyCause::QueueWait));
             }
+            Err(_elapsed) => result.await,
         };
         result.unwrap_or(Err(StoreError::MayHaveCommitted))
     }
@@ -138,14 +124,12 @@ impl<T: Clone + Send + 'static, R: Send + 'static> Batcher<T, R> {
     fn enqueue(
         &self,
         item: T,
-        deadline: Instant,
-        taken: Option<oneshot::Sender<()>>,
+        ticket: Ticket,
     ) -> Result<oneshot::Receiver<Result<R, StoreError>>, StoreError> {
         let (reply, result) = oneshot::channel();
         let request = Request {
             item,
-            deadline,
-            taken,
+            ticket,
             reply,
         };
         self.queue
@@ -191,13 +175,9 @@ impl<K: Eq + Hash, B> Batchers<K, B> {
 fn take_batch<T, R>(
     requests: impl Iterator<Item = Request<T, R>>,
     size: usize,
-    now: Instant,
 ) -> Vec<Request<T, R>> {
-    let take = |mut request: Request<T, R>| {
-        let is_stale = request.reply.is_closed()
-            || now > request.deadline
-            || request.taken.take().is_some_and(|it| it.send(()).is_err());
-        if is_stale {
+    let take = |request: Request<T, R>| {
+        if request.reply.is_closed() || !request.ticket.claim() {
             let _caller_left = request
                 .reply
                 .send(Err(StoreError::TimedOut(BusyCause::QueueWait)));
@@ -208,11 +188,11 @@ fn take_batch<T, R>(
     requests.filter_map(take).take(size).collect()
 }
 
-/// Runs one batch, and returns whether any of it has timed out.
+/// Runs one batch, and replies to its callers.
 async fn process<T: Clone + Send, R: Send + 'static, F>(
     batch: Vec<Request<T, R>>,
     call: &(impl Fn(Vec<T>) -> F + Sync),
-) -> bool
+) -> BatchRun
 where
     F: Future<Output = Result<Vec<R>, StoreError>> + Send + 'static,
 {
@@ -222,7 +202,6 @@ where
         // worker.
         tokio::spawn(call(items)).map(|joined| joined.unwrap_or(Err(StoreError::MayHaveCommitted)))
     };
-    let mut has_timed_out = false;
     let reply = |part: Vec<Request<T, R>>, results: Result<Vec<R>, StoreError>| match results {
         Ok(results) => {
             for (request, result) in part.into_iter().zip(results) {
@@ -230,17 +209,12 @@ where
             }
         }
         Err(error) => {
-            has_timed_out |= matches!(
-                error,
-                StoreError::TimedOut(_) | StoreError::MayHaveCommitted
-            );
             for request in part {
                 let _caller_left = request.reply.send(Err(error.clone()));
             }
         }
     };
-    run_in_parts(batch, attempt, reply).await;
-    has_timed_out
+    run_in_parts(batch, attempt, reply).await
 }
 
 #[cfg(test)]
@@ -257,39 +231,17 @@ mod tests {
         assert_eq!(batcher.submit(2).await.unwrap(), [2]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn an_item_that_has_waited_too_long_is_refused_without_running() {
-        let start = Instant::now();
-        let (requests, mut results): (Vec<_>, Vec<_>) = [0, 2]
-            .into_iter()
-            .map(|item| {
-                let (reply, result) = oneshot::channel::<Result<u64, StoreError>>();
-                let deadline = start + WAIT_MAX + Duration::from_secs(item);
-                (
-                    Request {
-                        item,
-                        deadline,
-                        taken: None,
-                        reply,
-                    },
-                    result,
-                )
-            })
-            .unzip();
-
-        let batch = take_batch(
-            requests.into_iter(),
-            1,
-            start + WAIT_MAX + Duration::from_secs(1),
-        );
+        let batcher = Batcher::new("test", 1, 1, |items: Vec<u32>| async {
+            assert_eq!(items, [1]);
+            tokio::time::sleep(2 * WAIT_MAX).await;
+            Ok(items)
+        });
         assert_eq!(
-            batch.iter().map(|request| request.item).collect::<Vec<_>>(),
-            [2]
+            futures::join!(batcher.submit(1), batcher.submit(2)),
+            (Ok(1), Err(StoreError::TimedOut(BusyCause::QueueWait)))
         );
-        assert!(matches!(
-            results[0].try_recv(),
-            Ok(Err(StoreError::TimedOut(_)))
-        ));
     }
 
     #[tokio::test]
@@ -313,11 +265,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_batch_is_formed_when_its_turn_comes() {
-        let turn = Arc::new(tokio::sync::Notify::new());
-        let given = Arc::clone(&turn);
+    async fn a_batch_is_formed_when_it_has_its_permit() {
+        let permit = Arc::new(tokio::sync::Notify::new());
+        let given = Arc::clone(&permit);
         let together = |items: Vec<u32>| ready(Ok(vec![items.clone(); items.len()]));
-        let batcher = Batcher::taking_turns("test", 2, 2, move || {
+        let batcher = Batcher::with_permits("test", 2, 2, move || {
             Arc::clone(&given).notified_owned().map(move |()| together)
         });
 
@@ -326,7 +278,7 @@ mod tests {
             .await;
         assert!(matches!(expired, Err(StoreError::TimedOut(_))));
         let (second, third, ()) = futures::join!(batcher.submit(2), batcher.submit(3), async {
-            turn.notify_one()
+            permit.notify_one()
         });
         assert_eq!([second.unwrap(), third.unwrap()], [[2, 3]; 2]);
     }

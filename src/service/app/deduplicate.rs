@@ -4,6 +4,7 @@
 //! an order is therefore found, and the buyer of the last unit is never told that it is sold out.
 
 mod buyer_index;
+mod database;
 mod last_read;
 mod replays;
 
@@ -12,22 +13,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use buyer_index::BuyerIndex;
+pub(super) use database::Database;
 use jiff::Timestamp;
-pub(super) use last_read::LastRead;
+pub(super) use last_read::{LastRead, StockTrend};
 pub(super) use replays::Replays;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
 use super::batch::Batcher;
-use super::limit::concurrency::Limits;
 use super::reserve::backlog::Backlog;
-use super::reserve::gate_client::GateClient;
+use super::reserve::{Reserver, Settlement};
 use super::timer::Timer;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
-use crate::store::{BatchPermit, Lane, Stock, Store, StoreError};
+use crate::store::{BatchPermit, Lane, Stock, StoreError};
 
 const BATCH_SIZE: usize = 512;
 /// Purchases skip the pre-check for this long after one has found the activity open and in stock.
@@ -35,19 +36,18 @@ const SKIP_TIME: Duration = Duration::from_secs(1);
 
 /// The existing order for a replay, `None` if the purchase may proceed, or the reason why it may
 /// not.
-pub(super) type Verdict = Result<Option<Order>, Refusal>;
+pub(super) type Checked = Result<Option<Order>, Refusal>;
 
 #[derive(Debug)]
 pub(super) struct Precheck {
     reads: Batcher<Arc<NewOrder>, Finding>,
     skip: Timer,
-    backlog: Option<Arc<Backlog>>,
     reader: Arc<Reader>,
 }
 
 #[derive(Debug)]
 struct Finding {
-    verdict: Verdict,
+    result: Checked,
     /// Whether Redis held a reservation for the purchase before the database was read. It is `None`
     /// without a response from Redis.
     was_reserved: Option<bool>,
@@ -58,8 +58,9 @@ struct Reader {
     activity: Uuid,
     opens_at: Timestamp,
     is_outdated: AtomicBool,
-    store: Store,
-    gate: Option<Arc<GateClient>>,
+    database: Arc<dyn Database>,
+    gate: Option<Arc<dyn Reserver>>,
+    backlog: Option<Arc<Backlog>>,
     skip: Timer,
     last_read: Arc<LastRead>,
     buyers: Mutex<BuyerIndex>,
@@ -68,38 +69,37 @@ struct Reader {
 impl Precheck {
     pub(crate) fn new(
         activity: &Activity,
-        store: Store,
-        gate: Option<Arc<GateClient>>,
-        limits: Arc<Limits>,
+        database: Arc<dyn Database>,
+        gate: Option<Arc<dyn Reserver>>,
+        backlog: Option<Arc<Backlog>>,
     ) -> Self {
         let skip = Timer::expired();
-        let backlog = gate.as_ref().and_then(|gate| gate.backlog.clone());
         let reader = Arc::new(Reader {
             activity: activity.id,
             opens_at: activity.opens_at,
             is_outdated: AtomicBool::new(false),
-            store,
+            database,
             gate,
+            backlog,
             skip: skip.clone(),
-            last_read: Arc::new(LastRead::new(limits)),
+            last_read: Arc::default(),
             buyers: Mutex::new(BuyerIndex::new(activity.id)),
         });
         let shared = Arc::clone(&reader);
-        let reads = Batcher::taking_turns("look", BATCH_SIZE, 1, move || {
+        let reads = Batcher::with_permits("look", BATCH_SIZE, 1, move || {
             let reader = Arc::clone(&shared);
             async move {
                 // A gate is read first, and a slow Redis must not occupy the database's pool.
-                let turn = match reader.gate {
+                let permit = match reader.gate {
                     Some(_) => None,
-                    None => Some(reader.store.permits().for_batch().await),
+                    None => Some(reader.database.permits().for_batch().await),
                 };
-                move |orders| Arc::clone(&reader).read(turn.clone(), orders)
+                move |orders| Arc::clone(&reader).read(permit.clone(), orders)
             }
         });
         Self {
             reads,
             skip,
-            backlog,
             reader,
         }
     }
@@ -113,15 +113,20 @@ impl Precheck {
     /// Returns whether the purchase is likely to succeed, so that a pre-check would be wasted.
     ///
     /// While the pool is busy, even an old read is enough for sync booking, which checks everything again.
-    /// Otherwise, each of many sales would need two turns for a batch.
+    /// Otherwise, each of many sales would wait for the pool twice per batch. Only the pre-check refuses an id
+    /// that the database cannot store before Redis could accept it.
     pub(crate) fn can_skip(&self, order: &NewOrder) -> bool {
-        let saves_a_turn = || {
-            self.backlog.is_none()
-                && self.reader.store.permits().are_taken()
-                && self.last_read().exists()
-                && !self.is_outdated()
-        };
-        (self.skip.is_pending() || saves_a_turn()) && !self.last_read().rules_out(order)
+        let Reader {
+            database,
+            backlog,
+            last_read,
+            ..
+        } = &*self.reader;
+        let spares_the_pool =
+            || backlog.is_none() && database.permits().are_taken() && !self.is_outdated();
+        (self.skip.is_pending() || spares_the_pool())
+            && last_read.get().is_some_and(|stock| !stock.rules_out(order))
+            && database.can_encode(order.user.as_ref())
     }
 
     pub(crate) fn last_read(&self) -> &Arc<LastRead> {
@@ -129,48 +134,53 @@ impl Precheck {
     }
 
     /// Checks a purchase against a read that starts after this call.
-    pub(crate) async fn check(&self, order: &Arc<NewOrder>) -> Verdict {
-        self.find(order).await?.verdict
+    pub(crate) async fn check(&self, order: &Arc<NewOrder>) -> Checked {
+        self.find(order).await?.result
     }
 
     /// Checks a purchase that has just arrived. One that has a reservation from an earlier request
     /// proceeds even without stock: if it were refused here, it could still be booked once units
     /// are returned. Likewise, a queued purchase outlasts a pause and the closing time.
-    pub(crate) async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Verdict {
+    pub(crate) async fn check_on_arrival(&self, order: &Arc<NewOrder>) -> Checked {
         let mut finding = self.find(order).await?;
         // A concurrent duplicate may have been queued between the read of Redis and the closing.
-        if self.backlog.is_some() && matches!(finding.verdict, Err(Refusal::ActivityEnded { .. })) {
+        if self.reader.backlog.is_some()
+            && matches!(finding.result, Err(Refusal::ActivityEnded { .. }))
+        {
             finding = self.find(order).await?;
         }
-        let may_be_booked_later = match finding.verdict {
+        let may_be_booked_later = match finding.result {
             Err(Refusal::SoldOut { .. }) => true,
-            Err(Refusal::ActivityEnded { .. } | Refusal::ActivityPaused) => self.backlog.is_some(),
+            Err(Refusal::ActivityEnded { .. } | Refusal::ActivityPaused) => {
+                self.reader.backlog.is_some()
+            }
             _ => false,
         };
         if !may_be_booked_later {
-            return finding.verdict;
+            return finding.result;
         }
-        match (finding.was_reserved, &self.backlog) {
+        match (finding.was_reserved, &self.reader.backlog) {
             (Some(true), _) => Ok(None),
             (None, Some(backlog)) if backlog.is_known().await? => Err(Refusal::OutcomeUnknown),
-            _ => finding.verdict,
+            _ => finding.result,
         }
     }
 
     async fn find(&self, order: &Arc<NewOrder>) -> Result<Finding, Refusal> {
         let mut finding = self.reads.submit(Arc::clone(order)).await?;
-        if finding.verdict.is_err() {
+        if finding.result.is_err() {
             self.skip.set(Duration::ZERO);
         }
 
         // The refusal is final, but a reservation could be booked once the user's other order ends.
-        if let (Err(Refusal::AlreadyPurchased { .. }), Some(true), Some(client)) =
-            (&finding.verdict, finding.was_reserved, &self.reader.gate)
+        if let (Err(Refusal::AlreadyPurchased { .. }), Some(true), Some(gate)) =
+            (&finding.result, finding.was_reserved, &self.reader.gate)
         {
-            if self.backlog.is_some() {
-                finding.verdict = Err(Refusal::OutcomeUnknown);
+            if self.reader.backlog.is_some() {
+                finding.result = Err(Refusal::OutcomeUnknown);
             } else {
-                client.gate.ended(&[NewOrder::clone(order)]).await;
+                gate.settle(order, Settlement::Release(NewOrder::clone(order)))
+                    .await;
             }
         }
         Ok(finding)
@@ -180,23 +190,23 @@ impl Precheck {
 impl Reader {
     async fn read(
         self: Arc<Self>,
-        turn: Option<BatchPermit>,
+        permit: Option<BatchPermit>,
         purchases: Vec<Arc<NewOrder>>,
     ) -> Result<Vec<Finding>, StoreError> {
         let reservations = match &self.gate {
             Some(gate) => gate.reservations(&purchases).await,
             None => Vec::new(),
         };
-        let permit = match turn {
+        let permit = match permit {
             Some(permit) => permit,
-            None => self.store.permits().for_batch().await,
+            None => self.database.permits().for_batch().await,
         };
         let lane = Lane::Batch(&permit);
-        let stock = self.store.stock_in(lane, self.activity).await?;
+        let stock = self.database.stock_in(lane, self.activity).await?;
         if stock.opens_at != self.opens_at {
             self.is_outdated.store(true, Ordering::Relaxed);
             let finding = || Finding {
-                verdict: Err(BusyCause::ActivityChanged.into()),
+                result: Err(BusyCause::ActivityChanged.into()),
                 was_reserved: None,
             };
             return Ok(purchases.iter().map(|_| finding()).collect());
@@ -210,7 +220,7 @@ impl Reader {
             .iter()
             .enumerate()
             .map(|(index, purchase)| Finding {
-                verdict: decide(purchase, &stock, &orders),
+                result: decide(purchase, &stock, &orders),
                 was_reserved: reservations.get(index).copied(),
             });
         Ok(findings.collect())
@@ -225,9 +235,15 @@ impl Reader {
         stock: &Stock,
     ) -> Result<Vec<Order>, StoreError> {
         // The index cannot catch up while a backlog drains, and trying would slow the consumers.
-        let backlog = self.gate.as_ref().and_then(|gate| gate.backlog.as_ref());
-        if backlog.is_some_and(|backlog| backlog.was_seen()) {
-            return self.store.orders_of(lane, self.activity, purchases).await;
+        if self
+            .backlog
+            .as_ref()
+            .is_some_and(|backlog| backlog.was_seen())
+        {
+            return self
+                .database
+                .orders_of(lane, self.activity, purchases)
+                .await;
         }
 
         let mut buyers = self.buyers.lock().await;
@@ -237,7 +253,7 @@ impl Reader {
             .collect();
         if !unavailable.is_empty() {
             buyers
-                .refresh(&self.store, lane, stock, &unavailable)
+                .refresh(&*self.database, lane, stock, &unavailable)
                 .await?;
         }
 
@@ -248,18 +264,17 @@ impl Reader {
             })
             .cloned()
             .collect();
-        self.store.orders_of(lane, self.activity, &candidates).await
+        self.database
+            .orders_of(lane, self.activity, &candidates)
+            .await
     }
 }
 
 /// Checks, in order of precedence: a replay, the user's other order, the activity's phase, and the
 /// stock.
-pub(super) fn decide(purchase: &NewOrder, stock: &Stock, orders: &[Order]) -> Verdict {
+pub(super) fn decide(purchase: &NewOrder, stock: &Stock, orders: &[Order]) -> Checked {
     if let Some(original) = orders.iter().find(|order| order.id == purchase.id) {
-        if original.lines != purchase.lines {
-            return Err(Refusal::IdempotencyKeyReused);
-        }
-        return Ok(Some(original.clone()));
+        return purchase.replay_of(original.clone()).map(Some);
     }
 
     let mut live = orders.iter().filter(|order| order.is_live());

@@ -1,49 +1,45 @@
-//! The state that one process keeps for an activity: its settings, its strategy and its queues.
+//! The state that one process keeps for an activity: its settings, its checkout and its strategy.
 
 mod cache;
 mod unservable;
 mod writer;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) use self::unservable::Unservable;
-use self::writer::{BookingLine, StockWriter};
-use super::batch::Batchers;
-use super::deduplicate::Precheck;
-use super::limit::concurrency::Limits;
-use super::limit::rate::RateLimiter;
+use self::writer::StockWriter;
+use super::App;
+use super::checkout::{Checkout, Path};
+use super::deduplicate::{Database, Precheck};
+use super::options::QueueOptions;
 use super::payments::Deductions;
+use super::queue::Queue;
+use super::rate_limit::RateLimiter;
 use super::reads::shared::SharedRead;
+use super::reserve::Reserver;
 use super::reserve::backlog::Backlog;
 use super::reserve::gate_client::GateClient;
-use super::waiting::options::QueueOptions;
-use crate::domain::activity::{Activity, Booking, Deduct, LockScope, Sku};
+use crate::domain::activity::{Activity, Booking, Deduct};
 use crate::domain::error::Refusal;
-use crate::domain::order::{Change, NewOrder, Order, OrderId, OrderState};
-use crate::gate::{Gate, Queue, shard};
+use crate::domain::order::{Change, NewOrder, Order, OrderId};
+use crate::domain::outcome::PurchaseOutcome;
+use crate::gate::{Gate, OrderStream, shard};
+use crate::metric;
 use crate::store::{Book, Session, Store};
-use crate::strategy::{Applied, Servers};
+use crate::strategy::{Applied, Servers, Substitute};
 use crate::tally::Recorder;
-
-#[derive(Debug)]
-enum Lines {
-    One(Arc<BookingLine>),
-    /// Only carts with the same SKUs share a batch, so that none waits for a lock it does not need.
-    PerLockSet(Batchers<Vec<Sku>, BookingLine>),
-}
 
 #[derive(Debug)]
 pub(super) struct OpenSale {
     pub activity: Arc<Activity>,
     pub store: Store,
-    pub limits: Arc<Limits>,
-    pub rate_limiter: RateLimiter,
-    pub precheck: Precheck,
+    pub checkout: Arc<Checkout>,
+    /// What decides the purchases instead, in a process of the harness.
+    pub substitute: Option<Arc<dyn Substitute>>,
     pub gate_client: Option<Arc<GateClient>>,
     /// Present with `deduct: on-payment`.
     pub deductions: Option<Deductions>,
-    pub recorder: Recorder,
-    lines: Lines,
     /// Held while this process books reservations that other processes have abandoned.
     pub orphan_recovery: tokio::sync::Mutex<()>,
     /// The sums of the orders that operators request, to read them and to correct the stock.
@@ -53,50 +49,29 @@ pub(super) struct OpenSale {
 }
 
 impl OpenSale {
-    pub(crate) fn new(
-        activity: Activity,
-        store: &Store,
-        servers: &Servers,
-        options: QueueOptions,
-        recorder: Recorder,
-    ) -> Result<Self, Refusal> {
+    pub(crate) fn new(activity: Activity, app: &App) -> Result<Self, Refusal> {
+        let App { store, servers, .. } = app;
         let activity = Arc::new(activity);
-        let store = store.clone();
-        let limits = Arc::new(Limits::default());
-        let gate_client = open_gate(&activity, &store, servers, options, &recorder)?;
-        let precheck = Precheck::new(
-            &activity,
-            store.clone(),
-            gate_client.clone(),
-            Arc::clone(&limits),
-        );
-
+        let recorder = app.recorders.of(activity.id);
+        let gate_client = open_gate(&activity, store, servers, app.queue_options, &recorder)?;
         let writer = Arc::new(StockWriter {
             activity: Arc::clone(&activity),
             store: store.clone(),
             strategy: activity.strategy.open(servers)?,
-            last_read: Arc::clone(precheck.last_read()),
-            queue_wait: options.queue_wait(),
-            gate_client: gate_client.clone(),
-            recorder: recorder.clone(),
+            gate: gate_client.as_ref().map(|client| client.gate.clone()),
+            recorder,
         });
-        let lines = match activity.lock_scope() {
-            LockScope::Activity => Lines::One(Arc::new(Arc::clone(&writer).start_booking())),
-            LockScope::Sku => Lines::PerLockSet(Batchers::default()),
-        };
         let deductions =
             (activity.deduct == Deduct::OnPayment).then(|| Arc::clone(&writer).start_deducting());
+        let substitute = servers.instruments.substitute.clone();
 
         Ok(Self {
-            rate_limiter: RateLimiter::new(&activity, servers.redis.as_ref()),
+            checkout: Arc::new(open_checkout(app, &writer, gate_client.clone())),
+            substitute: substitute.filter(|substitute| substitute.replaces(activity.id)),
             activity,
-            store,
-            limits,
-            precheck,
+            store: store.clone(),
             gate_client,
             deductions,
-            recorder,
-            lines,
             orphan_recovery: tokio::sync::Mutex::default(),
             books: SharedRead::default(),
             checked_books: SharedRead::default(),
@@ -104,15 +79,14 @@ impl OpenSale {
         })
     }
 
-    /// Returns the line that books `order`.
-    pub(crate) fn line(&self, order: &NewOrder) -> Arc<BookingLine> {
-        match &self.lines {
-            Lines::One(line) => Arc::clone(line),
-            Lines::PerLockSet(lines) => {
-                let skus = order.lines.iter().map(|line| line.sku.clone()).collect();
-                lines.get_or_start(skus, || Arc::clone(&self.writer).start_booking())
-            }
-        }
+    /// Returns whether a purchase has found that the sale has to be loaded again.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.checkout.precheck.is_outdated()
+    }
+
+    pub(crate) fn count_response(&self, outcome: PurchaseOutcome, latency: Duration) {
+        self.writer.recorder.count_response(outcome, latency);
+        metric::count_purchase(self.activity.strategy, outcome, latency);
     }
 
     /// Returns the stock reservations in Redis, if the strategy uses them.
@@ -128,7 +102,7 @@ impl OpenSale {
 
     /// Like [`Self::apply`], but books `orders` in `session`.
     pub(crate) async fn book_in(&self, session: &Session<'_>, orders: &[Arc<NewOrder>]) -> Applied {
-        self.writer.book(session, orders).await
+        self.writer.book_in(session, orders).await
     }
 
     /// Returns the queue, if the activity has async booking.
@@ -138,14 +112,39 @@ impl OpenSale {
 
     /// Returns the order if Redis holds a reservation for it.
     pub(crate) async fn accepted(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
-        let Some(gate) = self.gate() else {
-            return Ok(None);
-        };
-        let hold = gate.hold(id).await?;
-        Ok(hold.map(|hold| {
-            hold.order
-                .into_order(OrderState::Accepted, hold.admitted_at)
-        }))
+        match &self.gate_client {
+            Some(gate) => Ok(gate.accepted(id).await?),
+            None => Ok(None),
+        }
+    }
+}
+
+fn open_checkout(app: &App, writer: &Arc<StockWriter>, gate: Option<Arc<GateClient>>) -> Checkout {
+    let activity = &writer.activity;
+    let database: Arc<dyn Database> = Arc::new(app.store.clone());
+    let backlog = gate.as_ref().and_then(|gate| gate.backlog.clone());
+    let reserver = gate.clone().map(|gate| gate as Arc<dyn Reserver>);
+    let precheck = Precheck::new(activity, Arc::clone(&database), reserver, backlog.clone());
+    let queue = Queue::new(
+        activity,
+        app.queue_options.queue_wait(),
+        Arc::clone(precheck.last_read()),
+        database,
+        Arc::<StockWriter>::clone(writer),
+        app.tasks.clone(),
+    );
+    Checkout {
+        activity: Arc::clone(activity),
+        rate_limiter: RateLimiter::new(activity, app.servers.redis.as_ref()),
+        precheck,
+        replays: Arc::clone(&app.replays),
+        queue: Arc::new(queue),
+        path: match (gate, backlog) {
+            (None, _) => Path::Direct,
+            (Some(gate), None) => Path::Gated(gate),
+            (Some(gate), Some(backlog)) => Path::Queued(gate, backlog),
+        },
+        tasks: app.tasks.clone(),
     }
 }
 
@@ -164,7 +163,7 @@ fn open_gate(
     let replicas = servers.replica_set(shard(activity.id))?;
     let backlog = (activity.booking == Booking::Async).then(|| {
         Arc::new(Backlog::new(
-            Queue::of(&gate),
+            OrderStream::of(&gate),
             replicas,
             store.clone(),
             options,

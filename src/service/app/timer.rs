@@ -1,7 +1,9 @@
 //! A countdown that several tasks can read and restart.
 
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::lock;
 

@@ -8,17 +8,17 @@ use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
+pub(crate) use listing::{ActivityFilter, Group, Position};
+pub(crate) use rate_limit::{Rate, RateLimits};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+pub(crate) use validate::check_name;
 
 pub(crate) use super::id::Sku;
 pub use super::id::UserId;
 pub(crate) use super::order_state::Deduct;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, StrategyKind};
-pub(crate) use listing::{ActivityFilter, Group, Position};
-pub(crate) use rate_limit::{Rate, RateLimits};
-pub(crate) use validate::check_name;
 
 /// The batch size of an activity that does not set one.
 pub const DEFAULT_BATCH_MAX: u16 = 64;
@@ -263,6 +263,11 @@ impl Default for LockTerms {
 }
 
 impl Activity {
+    /// Returns `batch_max` as a length.
+    pub(crate) fn batch_size(&self) -> usize {
+        usize::try_from(self.batch_max).unwrap_or(1).max(1)
+    }
+
     /// Returns the strategy whose method reserves this activity's stock in Redis, if any does.
     pub(crate) fn gate_strategy(&self) -> Option<StrategyKind> {
         match self.gate {

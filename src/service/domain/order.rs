@@ -224,6 +224,14 @@ impl NewOrder {
         })
     }
 
+    /// Returns `original`, which has this purchase's id, unless it was ordered with a different body.
+    pub(crate) fn replay_of(&self, original: Order) -> Result<Order, Refusal> {
+        if original.lines != self.lines {
+            return Err(Refusal::IdempotencyKeyReused);
+        }
+        Ok(original)
+    }
+
     /// Returns the total quantity of all lines.
     pub fn units(&self) -> i64 {
         self.lines.iter().map(|line| line.quantity).sum()

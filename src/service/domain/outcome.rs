@@ -1,10 +1,25 @@
-//! The ways in which a purchase can end, as the results of a sale and the metrics count them.
+//! The ways in which a purchase can end.
 
 use strum::{VariantArray, VariantNames};
 
 use super::busy::BusyCause;
 use super::error::{ProblemType, Refusal};
+use super::order::Order;
 
+/// The result of a successful purchase.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    /// The order was written to the database.
+    Booked(Order),
+    /// Redis has reserved the units, and the order will be written after the response.
+    Accepted(Order),
+    /// The idempotency key was used before, and that order is still queued.
+    AcceptedAgain(Order),
+    /// The idempotency key was used before. This is the current state of that order.
+    Replayed(Order),
+}
+
+/// How a purchase is counted.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PurchaseOutcome {
     Booked,
@@ -89,6 +104,18 @@ impl PurchaseOutcome {
             Self::Abandoned => 4,
             Self::Refused { problem, .. } => 5 + problem as usize,
             Self::Busy(cause) => 5 + Refusal::VARIANTS.len() + cause as usize,
+        }
+    }
+}
+
+impl From<&Result<Outcome, Refusal>> for PurchaseOutcome {
+    fn from(result: &Result<Outcome, Refusal>) -> Self {
+        match result {
+            Ok(Outcome::Booked(_)) => Self::Booked,
+            Ok(Outcome::Accepted(_)) => Self::Accepted,
+            Ok(Outcome::AcceptedAgain(_)) => Self::AcceptedAgain,
+            Ok(Outcome::Replayed(_)) => Self::Replayed,
+            Err(refusal) => refusal.into(),
         }
     }
 }

@@ -34,7 +34,7 @@ impl FromRedisValue for Entries {
 
 /// The keys of one activity's queue. They are in the same hash slot as its gate.
 #[derive(Debug, Clone)]
-pub(crate) struct Queue {
+pub(crate) struct OrderStream {
     pub gate: Gate,
     pub stream: String,
     /// Finds a queued purchase by its id. It has the same format as [`Gate::holds`].
@@ -88,7 +88,7 @@ impl Totals {
     }
 }
 
-impl Queue {
+impl OrderStream {
     pub(crate) fn of(gate: &Gate) -> Self {
         Self {
             gate: gate.clone(),

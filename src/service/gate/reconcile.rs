@@ -31,7 +31,7 @@ use uuid::Uuid;
 
 use super::restock::{self, CountUpdate, NewCount, UpdateResult};
 use super::snapshot::{self, Contents, Hold, Snapshot};
-use super::{Gate, ORPHAN_AGE_MS, Queue, Totals};
+use super::{Gate, ORPHAN_AGE_MS, OrderStream, Totals};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::order::{Correction, CorrectionKind, NewOrder, Order};
 use crate::gate::GateError;
@@ -85,7 +85,7 @@ impl Reading {
             totals: None,
         };
         if contents.has_queue {
-            let queue = Queue::of(gate).inspect().await?;
+            let queue = OrderStream::of(gate).inspect().await?;
             reading.snapshot.left = queue.counts;
             reading.snapshot.holds.extend(queue.pending);
             reading.waiting = queue.waiting;
@@ -293,7 +293,7 @@ impl Gate {
         }
 
         if let Some(before) = &reading.totals {
-            let after = Queue::of(self).totals().await?;
+            let after = OrderStream::of(self).totals().await?;
             for (sku, count) in &mut counts {
                 let lowest = *count - before.waiting(sku);
                 let highest = lowest + after.delivered(sku) - before.delivered(sku);

@@ -15,11 +15,12 @@ use super::extract::{AppState, Body, IdempotencyKey, OptionalBody, Path, Query};
 use super::order_ids::OrderIds;
 use super::page::{Page, PageQuery};
 use super::{peer, problem};
-use crate::app::{App, Outcome};
+use crate::app::App;
 use crate::auth::Scope;
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::order::{Line, NewOrder, Order, OrderId};
+use crate::domain::outcome::Outcome;
 use crate::store::OrdersOf;
 
 /// A buyer and the items to buy.
@@ -102,7 +103,13 @@ pub(super) async fn buy(app: &App, order: NewOrder) -> Response {
     let location = || [(header::LOCATION, format!("/v1/orders/{id}"))];
     let order = Arc::new(order);
     let arrived = Instant::now();
-    match app.purchase(Arc::clone(&order), peer::disconnect).await {
+    let result = tokio::select! {
+        biased;
+        // A closed connection means that the caller has gone. This drops the purchase, which withdraws it.
+        () = peer::disconnect() => return Refusal::OutcomeUnknown.into_response(),
+        result = app.purchase(&order, arrived) => result,
+    };
+    match result {
         Ok(Outcome::Booked(order)) => {
             (StatusCode::CREATED, location(), Json(order)).into_response()
         }
@@ -285,8 +292,8 @@ pub(super) async fn search(
     }
     let prefix = short_id.to_lowercase();
     let mut orders = app.store.orders_by_prefix(&prefix, MATCHES_MAX).await?;
-    let room = MATCHES_MAX as usize - orders.len();
-    let mut stuck = app.stuck_orders(&prefix, room).await?;
+    let missing = MATCHES_MAX as usize - orders.len();
+    let mut stuck = app.stuck_orders(&prefix, missing).await?;
     stuck.retain(|order| orders.iter().all(|stored| stored.id != order.id));
     orders.extend(stuck);
     Ok(Json(orders))

@@ -1,13 +1,11 @@
 //! Lets a handler notice that its client has closed the connection.
 //!
-//! hyper could do that for every request, but it would cancel the handler, and leave a client that has
-//! only half-closed without a response.
+//! hyper could do that for every request, but it would also cancel changes and statements that are
+//! under way, and close their connections to the database.
 
 use std::future::{pending, poll_fn};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 
@@ -34,20 +32,17 @@ impl Peer {
     }
 }
 
-/// Completes when the current client has closed or half-closed its connection. It never completes
+/// Completes when the current client has closed its connection, or its sending side. It never completes
 /// behind a pipelined request, or under another server than ours.
-pub(super) fn disconnect() -> BoxFuture<'static, ()> {
-    async {
-        let Ok(peer) = CURRENT.try_get() else {
-            return pending().await;
-        };
-        let peek = poll_fn(|context| {
-            peer.stream()
-                .poll_peek(context, &mut ReadBuf::new(&mut [0]))
-        });
-        if let Ok(1..) = peek.await {
-            pending::<()>().await;
-        }
+pub(super) async fn disconnect() {
+    let Ok(peer) = CURRENT.try_get() else {
+        return pending().await;
+    };
+    let peek = poll_fn(|context| {
+        peer.stream()
+            .poll_peek(context, &mut ReadBuf::new(&mut [0]))
+    });
+    if let Ok(1..) = peek.await {
+        pending::<()>().await;
     }
-    .boxed()
 }

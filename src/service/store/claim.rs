@@ -8,7 +8,7 @@ use super::{Dialect, Session, Store, WriteKind, text};
 use crate::store::StoreError;
 
 /// A table whose rows become due at a stored time.
-pub(crate) struct Queue<'a> {
+pub(crate) struct DueRows<'a> {
     pub table: &'a str,
     /// The columns to return, including `id`.
     pub columns: &'a str,
@@ -31,11 +31,11 @@ impl Store {
     /// Leases up to `limit` due rows, or fewer if the server does not allow so many in a transaction.
     pub(super) async fn claim_due(
         &self,
-        queue: Queue<'_>,
+        queue: DueRows<'_>,
         limit: i64,
         order: ClaimOrder,
     ) -> Result<Vec<AnyRow>, StoreError> {
-        let Queue {
+        let DueRows {
             table,
             columns,
             due_column,

@@ -3,9 +3,8 @@
 //! On PostgreSQL, a claim does not wait for an fsync. A crash can lose it, and only its nonce then
 //! distinguishes two holders with the same token. Other databases commit the claim durably.
 
-use std::time::Instant;
-
 use futures::FutureExt;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::dialect::Repeatable;

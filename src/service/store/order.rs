@@ -11,7 +11,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::claim::{ClaimOrder, Queue};
+use super::claim::{ClaimOrder, DueRows};
 use super::page::{Direction, TimeList, TimePage};
 use super::settings::READER_VERSION;
 use super::{Decoder, Lane, Plan, Store, json, parse, time, time_or_null};
@@ -176,7 +176,7 @@ impl Store {
             "activity_id NOT IN (''{skipped}) AND {READER_VERSION} >= \
              (SELECT min_reader_version FROM activity a WHERE a.id = activity_id)"
         );
-        let queue = Queue {
+        let queue = DueRows {
             table: "orders",
             columns: COLUMNS,
             due_column: "due_at",

@@ -10,7 +10,7 @@ use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
-use super::claim::{ClaimOrder, Queue};
+use super::claim::{ClaimOrder, DueRows};
 use super::event::{EventIds, EventRow};
 use super::{
     Decoder, Lane, Plan, Store, Template, Tx, bind_all, parse, placeholders, text, to_json,
@@ -89,7 +89,7 @@ impl Store {
         order: ClaimOrder,
         lease: Duration,
     ) -> Result<EventClaim, StoreError> {
-        let queue = Queue {
+        let queue = DueRows {
             table: "outbox",
             columns: "id, order_id, payload, attempts, refusals",
             due_column: "next_at",

@@ -114,7 +114,9 @@ impl Permits {
 
     /// Returns whether another statement would have to wait for a connection.
     pub(crate) fn are_taken(&self) -> bool {
-        self.connections.available_permits() == 0
+        // A batch that has just received its own permit is about to take the connection that is free.
+        let is_taken = |permits: &Arc<Semaphore>| permits.available_permits() == 0;
+        is_taken(&self.connections) || self.batches.as_ref().is_some_and(is_taken)
     }
 
     /// Reserves a connection for a batch. The wait needs no deadline, because each purchase has its own.

@@ -1,11 +1,11 @@
 //! Reads, locks and writes stock counts, with one primitive for each kind of concurrency control.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use jiff::Timestamp;
 use sqlx::Row;
 use sqlx::any::AnyRow;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::bucket::{AVAILABLE, VERSION};

@@ -1,45 +1,50 @@
-//! Decides the race between a purchase's deadline and the beginning of its transaction.
+//! Decides the race between the withdrawal of a request and the beginning of its work.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
+use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::time::Instant;
+
+const OPEN: u8 = 0;
+const CLAIMED: u8 = 1;
+const WITHDRAWN: u8 = 2;
 
 /// A purchase's right to be booked. Either its transaction claims it, or its caller withdraws it, but never both.
 #[derive(Debug, Clone)]
 pub(crate) struct Ticket {
     pub deadline: Instant,
-    fate: Arc<OnceLock<Fate>>,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum Fate {
-    Claimed,
-    Withdrawn,
+    state: Arc<AtomicU8>,
 }
 
 impl Ticket {
     pub(crate) fn new(deadline: Instant) -> Self {
         Self {
             deadline,
-            fate: Arc::default(),
+            state: Arc::new(AtomicU8::new(OPEN)),
         }
     }
 
     /// Returns whether a transaction may book the purchase. That is decided by the first call.
     pub(crate) fn claim(&self) -> bool {
-        let by_the_clock = || {
-            if Instant::now() < self.deadline {
-                Fate::Claimed
-            } else {
-                Fate::Withdrawn
-            }
-        };
-        *self.fate.get_or_init(by_the_clock) == Fate::Claimed
+        let is_in_time = Instant::now() < self.deadline;
+        self.decide(if is_in_time { CLAIMED } else { WITHDRAWN }) == CLAIMED
     }
 
     /// Returns whether it is certain that no transaction will book the purchase.
     pub(crate) fn withdraw(&self) -> bool {
-        *self.fate.get_or_init(|| Fate::Withdrawn) == Fate::Withdrawn
+        self.decide(WITHDRAWN) == WITHDRAWN
+    }
+
+    /// Undoes the claim of a transaction that has left the purchase out. Returns `false` if it was withdrawn.
+    pub(crate) fn reopen(&self) -> bool {
+        self.state.compare_exchange(CLAIMED, OPEN, SeqCst, SeqCst) != Err(WITHDRAWN)
+    }
+
+    /// Sets the state of an open ticket, and returns the state afterwards.
+    fn decide(&self, state: u8) -> u8 {
+        let earlier = self.state.compare_exchange(OPEN, state, SeqCst, SeqCst);
+        earlier.err().unwrap_or(state)
     }
 }
 

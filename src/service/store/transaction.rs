@@ -9,12 +9,13 @@
 //!   `COMMIT` fails unless the orders, their events and the deduction are all in this transaction.
 //! - The orders are counted after `COMMIT`, which also succeeds if nothing is left to commit.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use sqlx::Row;
 use sqlx::any::AnyRow;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::cluster::MultiWriter;

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use redis::{ErrorKind, RedisResult, ServerErrorKind, cmd};
 
 use crate::domain::order::NewOrder;
-use crate::gate::{Admission, Admit, Gate, HOLDS_MAX, Queue, field, record};
+use crate::gate::{Admission, Admit, Gate, HOLDS_MAX, OrderStream, field, record};
 
 /// Reserves stock with `lua/admit.lua`.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl Admit for Lua {
 
     async fn enqueue(
         &self,
-        queue: &Queue,
+        queue: &OrderStream,
         backlog_max: i64,
         orders: &[Arc<NewOrder>],
     ) -> RedisResult<Option<Vec<Admission>>> {

@@ -12,7 +12,7 @@ use redis::{Cmd, Pipeline, RedisResult, pipe};
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::order::NewOrder;
 use crate::gate::{
-    Admission, Admit, Gate, HOLDS_MAX, Queue, Redis, Totals, field, record, time_ms,
+    Admission, Admit, Gate, HOLDS_MAX, OrderStream, Redis, Totals, field, record, time_ms,
 };
 use crate::tally::count_conflict;
 
@@ -26,7 +26,7 @@ pub(crate) struct Watch;
 /// Where reservations are written, and how many there may be.
 struct Target<'a> {
     gate: &'a Gate,
-    queue: Option<&'a Queue>,
+    queue: Option<&'a OrderStream>,
     capacity: i64,
 }
 
@@ -71,7 +71,7 @@ impl Admit for Watch {
 
     async fn enqueue(
         &self,
-        queue: &Queue,
+        queue: &OrderStream,
         backlog_max: i64,
         orders: &[Arc<NewOrder>],
     ) -> RedisResult<Option<Vec<Admission>>> {

@@ -72,6 +72,85 @@ async fn no_kind_of_refusal_sends_a_buyer_past_the_closing_time() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_process_books_nothing_for_callers_who_have_left_meanwhile() {
+    // A base path takes purchases through the router.
+    for (options, base_path) in [("", ""), ("--base-path /shop", "/shop")] {
+        let mut shop = Shop::open("postgres", 1, "").await;
+        let mut sales = Vec::new();
+        for (strategy, terms) in [
+            ("db-conditional-update", json!({})),
+            ("db-for-update", json!({"batch_max": 1})),
+            ("redis-set-nx", json!({})),
+            ("redis-lua", json!({})),
+            ("redis-lua", json!({"booking": "async"})),
+        ] {
+            sales.push(shop.create(strategy, &[("tea", 1000)], terms).await);
+        }
+        shop.start_service(&[("OPTIONS", options.to_string())])
+            .await;
+        shop.services.reverse();
+        for sale in &sales {
+            assert!(status(send(&shop, base_path, sale, "ann").await).await < 300);
+        }
+
+        shop.services[0].process.pause().await;
+        let mut half_closed = Vec::new();
+        for n in 0..40 * sales.len() {
+            let mut stream = send(&shop, base_path, &sales[n / 40], &format!("u{n}")).await;
+            if n % 2 == 0 {
+                stream.shutdown().await.unwrap();
+                half_closed.push(stream);
+            }
+        }
+        shop.services[0].process.resume();
+        assert_eq!(
+            join_all(half_closed.into_iter().map(status)).await,
+            [503; 100]
+        );
+
+        shop.services.reverse();
+        for sale in &sales {
+            eventually("the callers are counted", async || {
+                let results = shop.get(0, &format!("/v1/activities/{sale}/results")).await;
+                let abandoned = json!({"outcome": "abandoned", "status": 499, "count": 40});
+                results.body["purchases"]
+                    .as_array()
+                    .unwrap()
+                    .contains(&abandoned)
+            })
+            .await;
+            assert_eq!(shop.rest(sale).await, [999]);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_response_has_its_cause_in_the_problem_the_metric_and_the_results() {
+    let shop = &Shop::open("postgres", 1, "").await;
+    let activity = &unbatched_sale(shop, 1000).await;
+    let locked = shop.lock_stock(activity).await;
+    let refused = shop.click(0, activity, "ann", "1", "tea").await;
+    drop(locked);
+    assert_eq!(refused, "503 busy");
+    assert_eq!(refused.body["cause"], "lock-wait");
+
+    let series = |cause| {
+        format!(
+            r#"flashlock_purchases_total{{strategy="db-conditional-update",outcome="busy",cause="{cause}"}}"#
+        )
+    };
+    assert_eq!(shop.metric(0, &series("lock-wait")).await, 1.0);
+    assert_eq!(shop.metric(0, &series("queue-full")).await, 0.0);
+
+    let results = shop
+        .get(0, &format!("/v1/activities/{activity}/results"))
+        .await;
+    let busy = json!({"outcome": "busy", "status": 503, "count": 1, "causes": {"lock-wait": 1}});
+    let purchases = results.body["purchases"].as_array().unwrap();
+    assert!(purchases.contains(&busy), "{purchases:?}");
+}
+
 /// Other tests would slow the database further than these intend.
 mod alone {
     use super::*;
@@ -163,7 +242,8 @@ mod alone {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_purchases_that_wait_for_a_slot_are_looked_up_as_replays() {
+    async fn only_purchases_that_wait_for_a_batch_are_looked_up_as_replays() {
+        const TRANSACTIONS: usize = 16;
         const WAITERS: usize = 5;
         let shop = &Shop::open("postgres", 1, "").await;
         let activity = &unbatched_sale(shop, 1000).await;
@@ -175,7 +255,7 @@ mod alone {
 
         let lookups = || shop.metric(0, r#"flashlock_batch_orders_sum{queue="replay"}"#);
         let buy = async |n| shop.click(0, activity, &format!("u{n}"), "1", "tea").await;
-        futures::join!(join_all((0..SLOTS + WAITERS).map(buy)), async {
+        futures::join!(join_all((0..TRANSACTIONS + WAITERS).map(buy)), async {
             eventually("the waiters are looked up", async || {
                 lookups().await >= WAITERS as f64
             })
@@ -183,35 +263,6 @@ mod alone {
             drop(locked);
         });
         assert_eq!(lookups().await as usize, WAITERS);
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn a_caller_that_half_closes_is_served_or_under_overload_refused() {
-        // A base path takes purchases through the router.
-        for (options, base_path) in [("", ""), ("--base-path /shop", "/shop")] {
-            let mut shop = slow_shop("").await;
-            let activity = &unbatched_sale(&shop, 1000).await;
-            shop.start_service(&[("OPTIONS", format!("--queue-wait-ms 1000 {options}"))])
-                .await;
-            shop.services.reverse();
-            let half_close = async |n| {
-                let mut stream = send(&shop, base_path, activity, &format!("u{n}")).await;
-                stream.shutdown().await.unwrap();
-                status(stream).await
-            };
-
-            assert_eq!(half_close(999).await, 201);
-            assert_eq!(
-                join_all((0..SLOTS + 3).map(half_close)).await,
-                [201; SLOTS + 3]
-            );
-
-            let before = shop.live_orders(activity).await;
-            let statuses = join_all((100..250).map(half_close)).await;
-            let refused = statuses.iter().filter(|status| **status == 503).count() as i64;
-            assert!(refused > 0);
-            assert_eq!(shop.live_orders(activity).await - before, 150 - refused);
-        }
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,11 @@
 //! Splits a batch that fails, so that an item fails only if it would fail alone. The cause may be
 //! one item, or the size of the batch.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
+
+use super::size::BatchRun;
 use crate::store::{Rejection, StoreError};
 
 struct Part<T> {
@@ -26,9 +29,13 @@ pub(in crate::app) async fn run_in_parts<T, R, F>(
     batch: Vec<T>,
     attempt: impl Fn(&[T]) -> F,
     mut finish: impl FnMut(Vec<T>, Result<R, StoreError>),
-) where
+) -> BatchRun
+where
     F: Future<Output = Result<R, StoreError>>,
 {
+    let items = batch.len();
+    let first_started = Instant::now();
+    let mut has_timed_out = false;
     let mut pending = vec![Part {
         items: batch,
         may_be_applied: false,
@@ -44,9 +51,12 @@ pub(in crate::app) async fn run_in_parts<T, R, F>(
         };
         part.may_be_applied |= matches!(error, StoreError::MayHaveCommitted);
 
-        let mut fail = |part: Part<T>| match part.may_be_applied {
-            true => finish(part.items, Err(StoreError::MayHaveCommitted)),
-            false => finish(part.items, Err(error.clone())),
+        let mut fail = |part: Part<T>| {
+            has_timed_out |= part.may_be_applied || matches!(error, StoreError::TimedOut(_));
+            match part.may_be_applied {
+                true => finish(part.items, Err(StoreError::MayHaveCommitted)),
+                false => finish(part.items, Err(error.clone())),
+            }
         };
         match remedy(&error, part.items.len(), started.elapsed()) {
             Remedy::Split => {
@@ -59,6 +69,11 @@ pub(in crate::app) async fn run_in_parts<T, R, F>(
             Remedy::FailPart => fail(part),
             Remedy::FailAll => pending.drain(..).chain([part]).for_each(fail),
         }
+    }
+    BatchRun {
+        items,
+        took: first_started.elapsed(),
+        has_timed_out,
     }
 }
 

@@ -15,10 +15,11 @@ use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 
 use self::spike::SpikeWatch;
-use super::booking::{ATTEMPTS_MAX, release_refused};
 use crate::app::App;
+use crate::app::checkout::ATTEMPTS_MAX;
 use crate::app::deduplicate::decide;
 use crate::app::reserve::backlog::Backlog;
+use crate::app::reserve::release_refused;
 use crate::app::sale::OpenSale;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order, OrderState, Verdict};
@@ -330,7 +331,7 @@ impl OpenSale {
             .stock(activity)
             .await?;
         let existing = self.store.orders_of(Lane::Shared, activity, orders).await?;
-        let verdicts: Vec<_> = orders
+        let decisions: Vec<_> = orders
             .iter()
             .map(|order| decide(order, &stock, &existing))
             .collect();
@@ -338,8 +339,8 @@ impl OpenSale {
         let mut undecided = Vec::new();
         let mut ended = Vec::new();
         let mut refused = Vec::new();
-        for (order, verdict) in orders.iter().zip(&verdicts) {
-            match verdict {
+        for (order, decision) in orders.iter().zip(&decisions) {
+            match decision {
                 Ok(Some(original)) if original.is_live() => {}
                 Ok(Some(original)) => ended.push(original.to_release()),
                 Ok(None) => undecided.push(Arc::clone(order)),

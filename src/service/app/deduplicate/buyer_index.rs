@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::database::Database;
 use crate::domain::activity::Sku;
 use crate::domain::order::NewOrder;
-use crate::store::{Lane, Stock, Store, StoreError, TRANSACTION_MAX};
+use crate::store::{Lane, Stock, StoreError, TRANSACTION_MAX};
 
 /// Consecutive scans overlap by this much, because an order gets its timestamp before it is
 /// committed.
@@ -70,7 +72,7 @@ impl BuyerIndex {
     /// Loads one page of new orders, unless the stock versions show that `skus` have none.
     pub(crate) async fn refresh(
         &mut self,
-        store: &Store,
+        database: &dyn Database,
         lane: Lane<'_>,
         stock: &Stock,
         skus: &[&Sku],
@@ -90,7 +92,9 @@ impl BuyerIndex {
         }
 
         let after = (self.cursor.created_at, self.cursor.purchase);
-        let page = store.buyers(lane, self.activity, after, PAGE_SIZE).await?;
+        let page = database
+            .buyers(lane, self.activity, after, PAGE_SIZE)
+            .await?;
         let is_last_page = (page.len() as i64) < PAGE_SIZE;
         for (created_at, purchase, user) in page {
             self.hashes.extend([hash(&purchase), hash(&user)]);

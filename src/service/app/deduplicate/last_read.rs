@@ -4,10 +4,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use jiff::SignedDuration;
+use tokio::time::Instant;
 
 use super::unavailable_sku;
-use crate::app::limit::concurrency::Limits;
 use crate::app::lock;
 use crate::domain::order::{Line, NewOrder};
 use crate::store::Stock;
@@ -15,102 +14,86 @@ use crate::store::Stock;
 /// Reads that are closer together say little about the rate of the sale.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-#[derive(Debug)]
-pub(crate) struct LastRead {
-    reads: Mutex<Option<Reads>>,
-    /// The concurrency limit, which follows the total stock.
-    limits: Arc<Limits>,
-}
+#[derive(Debug, Default)]
+pub(crate) struct LastRead(Mutex<Option<Arc<StockTrend>>>);
 
+/// The latest read of the stock, with earlier ones that show how fast it sells.
 #[derive(Debug)]
-struct Reads {
-    latest: Stock,
+pub(crate) struct StockTrend {
+    latest: Arc<Stock>,
     /// The two most recent samples, the older one first.
-    samples: [Stock; 2],
+    samples: [Arc<Stock>; 2],
+    /// The units of all SKUs, including those that are sold.
+    pub total: u64,
 }
 
 impl LastRead {
-    pub(super) fn new(limits: Arc<Limits>) -> Self {
-        Self {
-            reads: Mutex::default(),
-            limits,
-        }
-    }
-
-    pub(super) fn exists(&self) -> bool {
-        lock(&self.reads).is_some()
+    pub(crate) fn get(&self) -> Option<Arc<StockTrend>> {
+        lock(&self.0).clone()
     }
 
     pub(super) fn record(&self, stock: &Stock) {
-        let mut reads = lock(&self.reads);
-        let reads = reads.get_or_insert_with(|| Reads {
-            latest: stock.clone(),
-            samples: [stock.clone(), stock.clone()],
-        });
-        if stock.asked_at < reads.latest.asked_at {
-            return;
-        }
-        reads.latest = stock.clone();
-        self.limits.resize(
-            stock
-                .skus
-                .values()
-                .map(|units| units.total.unsigned_abs())
-                .sum(),
-        );
-        if stock.asked_at - reads.samples[1].asked_at >= SAMPLE_INTERVAL {
-            reads.samples[0] = std::mem::replace(&mut reads.samples[1], stock.clone());
-        }
-    }
+        let latest = Arc::new(stock.clone());
+        let totals = stock.skus.values().map(|units| units.total.unsigned_abs());
+        let total = totals.sum();
 
-    /// Returns whether the activity was not open, or had too few units for the purchase.
-    pub(crate) fn rules_out(&self, purchase: &NewOrder) -> bool {
-        lock(&self.reads)
-            .as_ref()
-            .is_some_and(|reads| unavailable_sku(purchase, &reads.latest).is_some())
+        let mut trend = lock(&self.0);
+        let samples = match trend.as_deref() {
+            None => [Arc::clone(&latest), Arc::clone(&latest)],
+            Some(known) if stock.asked_at < known.latest.asked_at => return,
+            Some(known) if stock.asked_at - known.samples[1].asked_at < SAMPLE_INTERVAL => {
+                known.samples.clone()
+            }
+            Some(known) => [Arc::clone(&known.samples[1]), Arc::clone(&latest)],
+        };
+        *trend = Some(Arc::new(StockTrend {
+            latest,
+            samples,
+            total,
+        }));
     }
 
     /// Returns the units that were left of the purchase's SKUs together.
     pub(crate) fn units_left(&self, purchase: &NewOrder) -> Option<i64> {
-        let reads = lock(&self.reads);
-        let stock = &reads.as_ref()?.latest;
-        Some(
-            purchase
-                .lines
-                .iter()
-                .map(|line| stock.left_of(&line.sku))
-                .sum(),
-        )
+        let stock = &self.get()?.latest;
+        let lines = purchase.lines.iter();
+        Some(lines.map(|line| stock.left_of(&line.sku)).sum())
     }
 
     pub(super) fn age(&self) -> Duration {
-        lock(&self.reads)
-            .as_ref()
-            .map_or(Duration::MAX, |reads| reads.latest.asked_at.elapsed())
+        self.get()
+            .map_or(Duration::MAX, |trend| trend.latest.asked_at.elapsed())
+    }
+}
+
+impl StockTrend {
+    /// Returns whether the activity was not open, or had too few units for the purchase.
+    pub(crate) fn rules_out(&self, purchase: &NewOrder) -> bool {
+        unavailable_sku(purchase, &self.latest).is_some()
     }
 
     /// Returns the time until the activity closes, by the database's clock.
-    pub(crate) fn closes_in(&self) -> Option<SignedDuration> {
-        let reads = lock(&self.reads);
-        let stock = &reads.as_ref()?.latest;
-        Some(
-            stock
-                .closes_at
-                .duration_since(stock.now + stock.asked_at.elapsed()),
-        )
+    pub(crate) fn closes_in(&self, now: Instant) -> Duration {
+        let stock = &self.latest;
+        let remaining = stock
+            .closes_at
+            .duration_since(stock.now + (now - stock.asked_at));
+        remaining.try_into().unwrap_or_default()
     }
 
     /// Estimates when the first of the purchase's SKUs sells out. All processes together are taken
     /// to sell at least `units_per_s_min`.
-    pub(crate) fn sells_out_in(&self, purchase: &NewOrder, units_per_s_min: f64) -> Duration {
-        let reads = lock(&self.reads);
-        let Some(Reads {
+    pub(crate) fn sells_out_in(
+        &self,
+        now: Instant,
+        purchase: &NewOrder,
+        units_per_s_min: f64,
+    ) -> Duration {
+        let Self {
             latest,
             samples: [earlier, _],
-        }) = &*reads
-        else {
-            return Duration::MAX;
-        };
+            ..
+        } = self;
         let period = (latest.asked_at - earlier.asked_at).max(SAMPLE_INTERVAL);
         let lasts = |line: &Line| {
             let left = latest.left_of(&line.sku);
@@ -120,6 +103,6 @@ impl LastRead {
         let shortest = purchase.lines.iter().filter_map(lasts).min();
         shortest
             .unwrap_or(Duration::MAX)
-            .saturating_sub(latest.asked_at.elapsed())
+            .saturating_sub(now - latest.asked_at)
     }
 }

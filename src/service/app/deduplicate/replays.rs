@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
+use super::database::Database;
 use super::last_read::LastRead;
 use crate::app::batch::Batcher;
 use crate::domain::order::{Order, OrderId};
-use crate::store::{Lane, Store, StoreError};
+use crate::store::{Lane, StoreError};
 
 const BATCH_SIZE: usize = 1024;
 /// A shorter pause would cost more statements. After a longer one, the burst of refusals would delay the bookings.
@@ -24,7 +25,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Replays {
-    store: Store,
+    database: Arc<dyn Database>,
     /// It starts on first use, because an `App` may be created outside of a runtime.
     lookups: OnceLock<Batcher<Lookup, Option<Order>>>,
 }
@@ -36,9 +37,9 @@ struct Lookup {
 }
 
 impl Replays {
-    pub(crate) fn new(store: Store) -> Self {
+    pub(crate) fn new(database: Arc<dyn Database>) -> Self {
         Self {
-            store,
+            database,
             lookups: OnceLock::new(),
         }
     }
@@ -46,9 +47,9 @@ impl Replays {
     /// Returns the order with this id, if the database shows one in time. `last_read` belongs to its sale.
     pub(crate) async fn original(&self, id: OrderId, last_read: &Arc<LastRead>) -> Option<Order> {
         let lookups = self.lookups.get_or_init(|| {
-            let store = self.store.clone();
+            let database = Arc::clone(&self.database);
             Batcher::new("replay", BATCH_SIZE, 1, move |batch| {
-                look_up(store.clone(), batch)
+                look_up(Arc::clone(&database), batch)
             })
         });
         let last_read = Arc::clone(last_read);
@@ -59,19 +60,22 @@ impl Replays {
     }
 }
 
-async fn look_up(store: Store, batch: Vec<Lookup>) -> Result<Vec<Option<Order>>, StoreError> {
+async fn look_up(
+    database: Arc<dyn Database>,
+    batch: Vec<Lookup>,
+) -> Result<Vec<Option<Order>>, StoreError> {
     if batch.len() < BATCH_SIZE {
         sleep(BATCH_INTERVAL).await;
     }
     if let Some(stalest) = batch.iter().max_by_key(|it| it.last_read.age())
         && stalest.last_read.age() > STOCK_AGE_MAX
-        && let Ok(stock) = store.stock_in(Lane::Spare, stalest.id.activity).await
+        && let Ok(stock) = database.stock_in(Lane::Spare, stalest.id.activity).await
     {
         stalest.last_read.record(&stock);
     }
 
     let ids = Vec::from_iter(batch.iter().map(|lookup| lookup.id));
-    let orders = store.booked_orders(Lane::Spare, &ids).await?;
+    let orders = database.booked_orders(Lane::Spare, &ids).await?;
     let by_id: HashMap<_, _> = orders.into_iter().map(|order| (order.id, order)).collect();
     Ok(ids.iter().map(|id| by_id.get(id).cloned()).collect())
 }

@@ -7,23 +7,20 @@ use std::sync::atomic::Ordering;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{CONCURRENCY, GATE_JOB};
-use crate::app::batch::WAIT_MAX;
-use crate::app::deduct::booking::Reservation;
 use crate::app::deduct::consumer::BATCH_SIZE;
 use crate::app::sale::OpenSale;
 use crate::app::stalls::Work;
 use crate::app::{App, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
-use crate::gate::{self, Gate, Queue, Reconciled};
+use crate::gate::{self, Gate, OrderStream, Reconciled};
 use crate::metric;
 use crate::store::{Rejection, StoreError, Watched};
 
-/// With more gates than this, the shards take turns over several runs.
+/// With more gates than this, the shards are spread over several runs.
 const GATES_PER_RUN: usize = 1000;
 
 /// Activities that are reconciled together, and their gates in the same order.
@@ -52,9 +49,9 @@ impl App {
         lock(&self.gate_alarms).retain(|id, _| ids.contains(id));
         self.stalls.retain(GATE_JOB, |id| ids.contains(&id));
 
-        let turns = ids.len().div_ceil(GATES_PER_RUN).max(1);
-        let turn = self.gate_runs.fetch_add(1, Ordering::Relaxed) % turns;
-        shards.retain(|number, _| usize::from(*number) % turns == turn);
+        let runs = ids.len().div_ceil(GATES_PER_RUN).max(1);
+        let run = self.gate_runs.fetch_add(1, Ordering::Relaxed) % runs;
+        shards.retain(|number, _| usize::from(*number) % runs == run);
         stream::iter(shards.into_values())
             .for_each_concurrent(CONCURRENCY, |shard| self.reconcile_shard(shard))
             .await;
@@ -94,7 +91,7 @@ impl App {
         if activity.is_over
             && self.has_final_audit(activity.id)
             && reconciled.holds == 0
-            && Queue::of(gate).remove_if_empty().await?
+            && OrderStream::of(gate).remove_if_empty().await?
         {
             gate.remove().await?;
             self.store.settled(activity.id).await?;
@@ -145,9 +142,12 @@ async fn book_orphans(sale: Arc<OpenSale>, gate: Gate, orphans: Vec<NewOrder>) {
         return;
     };
     let orphans = orphans.into_iter().map(Arc::new);
-    if sale.backlog().is_none() {
-        let deadline = Instant::now() + WAIT_MAX;
-        join_all(orphans.map(|order| sale.book(order, Reservation::Abandoned, deadline))).await;
+    if let Some(client) = sale
+        .gate_client
+        .as_deref()
+        .filter(|it| it.backlog.is_none())
+    {
+        join_all(orphans.map(|order| sale.checkout.book_abandoned(client, order))).await;
         return;
     }
 

@@ -8,9 +8,9 @@ use redis::RedisResult;
 
 use crate::app::batch::Batcher;
 use crate::app::lock;
-use crate::app::waiting::options::QueueOptions;
+use crate::app::options::QueueOptions;
 use crate::domain::order::{NewOrder, Order, OrderId};
-use crate::gate::{GateError, Queue, ReplicaSet};
+use crate::gate::{GateError, OrderStream, ReplicaSet};
 use crate::store::{Store, StoreError};
 
 const BATCH_SIZE: usize = 4096;
@@ -18,7 +18,7 @@ const BATCH_SIZE: usize = 4096;
 /// The queue, and what was last known about its length.
 #[derive(Debug)]
 pub(in crate::app) struct Backlog {
-    pub queue: Queue,
+    pub queue: OrderStream,
     pub replicas: Arc<ReplicaSet>,
     pub max: i64,
     /// The requests to consume that are unfinished. A consumer runs while this is not zero.
@@ -43,7 +43,7 @@ pub(in crate::app) struct Backlog {
 
 impl Backlog {
     pub(crate) fn new(
-        queue: Queue,
+        queue: OrderStream,
         replicas: Arc<ReplicaSet>,
         store: Store,
         options: QueueOptions,
@@ -132,7 +132,7 @@ fn start_tombstone_reads(store: Store) -> Batcher<OrderId, Option<Order>> {
 }
 
 fn start_replication_waits(
-    queue: Queue,
+    queue: OrderStream,
     replicas: Arc<ReplicaSet>,
 ) -> Batcher<Arc<NewOrder>, bool> {
     Batcher::new("replication", BATCH_SIZE, 2, move |orders: Vec<_>| {

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use redis::Cmd;
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
+use super::{Reserver, Settlement};
 use crate::app::batch::Batcher;
 use crate::app::timer::Timer;
 use crate::domain::activity::Sku;
 use crate::domain::error::Refusal;
-use crate::domain::order::NewOrder;
+use crate::domain::order::{NewOrder, Order, OrderId, OrderState};
 use crate::gate::{self, Admission, Admit, Gate, GateError};
 use crate::redis_health::REDIS_TIMEOUT;
 use crate::store::{Store, StoreError};
@@ -88,9 +90,26 @@ impl GateClient {
         }
     }
 
-    /// Tries to reserve the order's units. Returns `None` while the gate is unavailable, and `Busy`
-    /// if this process could not call it in time.
-    pub(crate) async fn admit(
+    /// Returns whether accepted orders wait to be booked. While the gate is unavailable, this is
+    /// the last known state.
+    pub(crate) async fn has_backlog(&self) -> Result<bool, Refusal> {
+        let Some(backlog) = &self.backlog else {
+            return Ok(false);
+        };
+        match self
+            .breaker
+            .call(async { Ok(backlog.depth().await?) })
+            .await
+        {
+            Some(depth) => Ok(depth > 0),
+            None => Ok(backlog.is_known().await?),
+        }
+    }
+}
+
+#[async_trait]
+impl Reserver for GateClient {
+    async fn admit(
         &self,
         order: &Arc<NewOrder>,
         deadline: Instant,
@@ -106,16 +125,14 @@ impl GateClient {
         }
     }
 
-    /// Returns whether each order has a reservation, or nothing while the gate is unavailable.
-    pub(crate) async fn reservations(&self, orders: &[Arc<NewOrder>]) -> Vec<bool> {
+    async fn reservations(&self, orders: &[Arc<NewOrder>]) -> Vec<bool> {
         self.breaker
             .call(self.gate.are_held(orders))
             .await
             .unwrap_or_default()
     }
 
-    /// Returns the unreserved units of a SKU that were too few for `order`, or 0 if they are unknown.
-    pub(crate) async fn units_left(&self, order: &NewOrder, sku: &Sku) -> i64 {
+    async fn units_left(&self, order: &NewOrder, sku: &Sku) -> i64 {
         let line = order.lines.iter().find(|line| line.sku == *sku);
         match line.map_or(0, |line| line.quantity - 1) {
             ..=0 => 0,
@@ -128,20 +145,20 @@ impl GateClient {
         }
     }
 
-    /// Returns whether accepted orders wait to be booked. While the gate is unavailable, this is
-    /// the last known state.
-    pub(crate) async fn has_backlog(&self) -> Result<bool, Refusal> {
-        let Some(backlog) = &self.backlog else {
-            return Ok(false);
-        };
-        match self
-            .breaker
-            .call(async { Ok(backlog.depth().await?) })
-            .await
-        {
-            Some(depth) => Ok(depth > 0),
-            None => Ok(backlog.is_known().await?),
-        }
+    async fn accepted(&self, id: OrderId) -> Result<Option<Order>, GateError> {
+        let hold = self.gate.hold(id).await?;
+        Ok(hold.map(|hold| {
+            hold.order
+                .into_order(OrderState::Accepted, hold.admitted_at)
+        }))
+    }
+
+    async fn withdraw(&self, order: &NewOrder, requested_at: Instant) -> bool {
+        self.gate.withdraw(order, requested_at.into_std()).await
+    }
+
+    async fn settle(&self, order: &NewOrder, settlement: Settlement<'_>) {
+        settlement.apply(&self.gate, order).await;
     }
 }
 

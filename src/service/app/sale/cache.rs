@@ -42,15 +42,8 @@ impl App {
             return Ok(sale);
         }
         let activity = Arc::unwrap_or_clone(activity);
-        let recorder = self.recorders.of(id);
-        let sale = OpenSale::new(
-            activity,
-            &self.store,
-            &self.servers,
-            self.queue_options,
-            recorder,
-        )
-        .map_err(|cause| self.unservable.report(id, &cause))?;
+        let sale =
+            OpenSale::new(activity, self).map_err(|cause| self.unservable.report(id, &cause))?;
         self.unservable.clear(id);
         if sale.backlog().is_some() {
             self.store.require_queue_readers(id).await?;

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::*;
 use crate::domain::activity::{Activity, Sku};
 use crate::domain::order::{Line, OrderId, OrderState};
-use crate::gate::{self, Admission, Queue, Reading, Redis, Server};
+use crate::gate::{self, Admission, OrderStream, Reading, Redis, Server};
 use crate::store::{Connector, GateView, Store};
 use crate::strategy::Servers;
 
@@ -39,7 +39,7 @@ enum ReconcilerState {
 struct Simulation {
     rng: StdRng,
     sale: OpenSale,
-    queue: Queue,
+    queue: OrderStream,
     consumers: [ConsumerState; 2],
     reconciler: ReconcilerState,
     /// The serialized keys to which a data loss returns. At first, it loses everything.
@@ -121,14 +121,8 @@ impl Simulation {
         }))
         .unwrap();
         store.create_activity(&activity).await.unwrap();
-        let sale = OpenSale::new(
-            activity,
-            store,
-            servers,
-            Default::default(),
-            Default::default(),
-        )
-        .unwrap();
+        let app = App::new(store.clone(), servers.clone(), None);
+        let sale = OpenSale::new(activity, &app).unwrap();
         let queue = sale.backlog().unwrap().queue.clone();
         gate::reconcile_shard(store, std::slice::from_ref(&queue.gate))
             .await
@@ -223,7 +217,7 @@ impl Simulation {
     }
 
     fn keys(&self) -> [String; 5] {
-        let Queue {
+        let OrderStream {
             gate,
             stream,
             index,

@@ -9,7 +9,7 @@ const WAIT_MAX_MS: u64 = WAIT_MAX.as_millis() as u64;
 /// The options of sync and async booking.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct QueueOptions {
-    /// How long a purchase may wait for its turn before it receives 503, from 100 to 5000. Set it at
+    /// How long a purchase may wait in its queue before it receives 503, from 100 to 5000. Set it at
     /// least 2000 below your callers' timeout.
     #[arg(help_heading = "Overload", long, env = "FLASHLOCK_QUEUE_WAIT_MS")]
     #[arg(value_name = "MS", default_value_t = Self::default().queue_wait_ms)]

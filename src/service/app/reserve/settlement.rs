@@ -1,30 +1,12 @@
-//! Writes an order to the database, and then settles its reservation in Redis.
-
-use std::sync::Arc;
+//! Decides what becomes of a reservation in Redis, once the database has been asked to book its order.
 
 use tokio::time::Instant;
 
-use crate::app::sale::OpenSale;
 use crate::domain::activity::Booking;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
+use crate::domain::outcome::Outcome;
 use crate::gate::Gate;
-
-/// How often a purchase is attempted while its write fails with a conflict.
-pub(in crate::app) const ATTEMPTS_MAX: u32 = 5;
-
-/// The result of a successful purchase.
-#[derive(Debug)]
-pub enum Outcome {
-    /// The order was written to the database.
-    Booked(Order),
-    /// Redis has reserved the units, and the order will be written after the response.
-    Accepted(Order),
-    /// The idempotency key was used before, and that order is still queued.
-    AcceptedAgain(Order),
-    /// The idempotency key was used before. This is the current state of that order.
-    Replayed(Order),
-}
 
 /// What is known about a purchase's reservation in Redis.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +23,7 @@ pub(in crate::app) enum Reservation {
 
 /// What has to happen in Redis after an attempt to write an order.
 #[derive(Debug)]
-enum Settlement<'a> {
+pub(in crate::app) enum Settlement<'a> {
     Nothing,
     /// Record that the user has an order which bypassed Redis.
     RecordBuyer,
@@ -57,76 +39,39 @@ enum Settlement<'a> {
     LeaveUndecided,
 }
 
-impl OpenSale {
-    /// Books an order, or finds that it is a replay or has to be refused.
-    pub(in crate::app) async fn book(
-        &self,
-        order: Arc<NewOrder>,
+impl<'a> Settlement<'a> {
+    pub(crate) fn of(
+        order: &NewOrder,
         reservation: Reservation,
-        deadline: Instant,
-    ) -> Result<Outcome, Refusal> {
-        let result = self.write_with_retries(&order, deadline).await;
-        let Some(gate) = self.gate() else {
-            return result;
-        };
-
-        // Otherwise, the job would book the purchase long after its deadline.
-        if let (Reservation::New { requested_at }, Err(Refusal::Busy { .. })) =
-            (reservation, &result)
-            && gate.withdraw(&order, requested_at.into_std()).await
-        {
-            return result;
-        }
-
-        let settlement = match reservation {
+        booking: Booking,
+        result: &'a Result<Outcome, Refusal>,
+    ) -> Self {
+        match reservation {
             // The database keeps refusing the order, which would otherwise keep its units for ever.
             Reservation::Abandoned
                 if matches!(result, Err(Refusal::Internal | Refusal::Conflict)) =>
             {
-                Settlement::Release(NewOrder::clone(&order))
+                Self::Release(order.clone())
             }
             Reservation::New { .. } | Reservation::Held | Reservation::Abandoned => {
-                settle_held(&order, &result)
+                settle_held(order, result)
             }
-            Reservation::Unconfirmed => settle_unconfirmed(&order, &result, self.activity.booking),
-        };
-        match settlement {
-            Settlement::Nothing => {}
-            Settlement::RecordBuyer => gate.remember(&order.user, order.id),
-            Settlement::Confirm(booked) => gate.booked(std::iter::once(booked)),
-            Settlement::Release(units) => gate.ended(&[units]).await,
-            Settlement::ReleaseInBackground(units) => {
+            Reservation::Unconfirmed => settle_unconfirmed(order, result, booking),
+        }
+    }
+
+    pub(super) async fn apply(self, gate: &Gate, order: &NewOrder) {
+        match self {
+            Self::Nothing | Self::LeaveUndecided => {}
+            Self::RecordBuyer => gate.remember(&order.user, order.id),
+            Self::Confirm(booked) => gate.booked(std::iter::once(booked)),
+            Self::Release(units) => gate.ended(&[units]).await,
+            Self::ReleaseInBackground(units) => {
                 let gate = gate.clone();
                 tokio::spawn(async move { gate.ended(&[units]).await });
             }
-            Settlement::Reject(refusal) => release_refused(gate, &[(&order, refusal)]).await,
-            Settlement::LeaveUndecided => return Err(Refusal::OutcomeUnknown),
+            Self::Reject(refusal) => release_refused(gate, &[(order, refusal)]).await,
         }
-        result
-    }
-
-    async fn write_with_retries(
-        &self,
-        order: &Arc<NewOrder>,
-        deadline: Instant,
-    ) -> Result<Outcome, Refusal> {
-        let units_left = || self.precheck.last_read().units_left(order);
-        let mut attempts = 0;
-        while attempts < ATTEMPTS_MAX {
-            let before = units_left();
-            if let Some(booked) = self.line(order).book(Arc::clone(order), deadline).await? {
-                return Ok(Outcome::Booked(booked));
-            }
-            if let Some(original) = self.precheck.check(order).await? {
-                return Ok(Outcome::Replayed(original));
-            }
-            // A batch that asks for all of the last units loses to every smaller one. Its answer is
-            // near while others sell, so only the deadline limits those attempts.
-            if units_left() >= before {
-                attempts += 1;
-            }
-        }
-        Err(Refusal::Conflict)
     }
 }
 
@@ -199,6 +144,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::domain::busy::BusyCause;
     use crate::domain::order::{Line, OrderId, OrderState};
 
     fn name(settlement: Settlement) -> String {
@@ -240,7 +186,7 @@ mod tests {
             ),
             (Err(Refusal::ActivityPaused), "release-2 nothing nothing"),
             (
-                Err(crate::domain::busy::BusyCause::LockWait.into()),
+                Err(BusyCause::LockWait.into()),
                 "undecided undecided undecided",
             ),
             (Err(Refusal::Internal), "undecided nothing nothing"),

@@ -1,23 +1,25 @@
-//! Seeded simulations of the whole wait, in virtual time. `SIMULATION_SEEDS=1000` runs more of them.
+//! Seeded simulations of the real checkout, in virtual time. `SIMULATION_SEEDS=1000` runs more of them.
 
-mod service;
+mod servers;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::service::{Response, SECOND, Sale, Setup, Strategy};
-use super::caller::START_TIME;
-use super::line::workers;
-use super::retry::Outlook;
+use self::servers::{Response, SECOND, Sale, Setup, Strategy};
 use crate::app::batch::QUEUE_MAX;
+use crate::app::queue::{START_TIME, transactions_max};
+use crate::domain::busy::BusyCause;
+use crate::domain::error::Refusal;
 
 /// A larger capacity would only make the simulation slower.
 const CAPACITY_MAX: f64 = 250.0;
@@ -42,10 +44,11 @@ impl Setup {
             round_trip: Duration::from_millis(100),
             stall: Range::default(),
             queue_wait: 5 * SECOND,
+            closes_after: 3600 * SECOND,
         }
     }
 
-    /// Returns a setup whose wait is long enough for every line to have its turn.
+    /// Returns a setup whose wait is long enough for every sale to get a connection.
     fn random(rng: &mut StdRng) -> Self {
         let sales = *[1, 2, 8, 24, 50, 200].choose(rng).unwrap();
         let strategy = *[Strategy::Database, Strategy::Gate, Strategy::Lock]
@@ -73,13 +76,13 @@ impl Setup {
     fn capacity(&self) -> f64 {
         let per_sale = match self.strategy {
             Strategy::Lock => 1,
-            Strategy::Database | Strategy::Gate => workers(self.batch_size),
+            Strategy::Database | Strategy::Gate => transactions_max(self.batch_size),
         };
         (self.pool.min(self.sales * per_sale) * self.batch_size) as f64
             / (2 * self.round_trip).as_secs_f64()
     }
 
-    /// Returns the time in which every line has one turn.
+    /// Returns the time in which every sale books one batch.
     fn round(&self) -> Duration {
         2 * self.round_trip * self.sales.div_ceil(self.pool) as u32
     }
@@ -185,7 +188,7 @@ async fn more_load_never_lowers_the_rate_by_more_than_a_tenth() {
     }
 }
 
-/// Each simulated transaction also asserts that it books exactly the purchases whose deadlines are ahead.
+/// Each simulated transaction also asserts that it books only purchases whose deadlines are ahead.
 #[tokio::test(start_paused = true)]
 async fn through_stalls_and_sell_outs_each_purchase_keeps_its_own_deadline() {
     for mut rng in seeds(20) {
@@ -214,22 +217,25 @@ async fn through_stalls_and_sell_outs_each_purchase_keeps_its_own_deadline() {
 async fn a_purchase_outlasts_an_older_one_in_its_stalled_batch() {
     let sales = Setup {
         batch_size: 2,
-        stall: Duration::ZERO..2 * SECOND,
+        stall: SECOND..3 * SECOND,
+        queue_wait: 2 * SECOND,
         ..Setup::plain()
     }
     .start();
+    sales[0].buy(9).await;
+    sleep(SECOND - SECOND / 3).await;
+
     let now = Instant::now();
-    let book = async |buyer, patience| {
-        (
-            sales[0].line.book(buyer, now + patience).await.ok(),
-            now.elapsed().as_secs(),
-        )
+    let buy = async |buyer, arrived| {
+        let order = sales[0].order(buyer);
+        let result = sales[0].checkout.buy(&order, arrived).await;
+        result.map(drop).map_err(|refusal| refusal.to_string())
     };
     assert_eq!(
-        futures::join!(book(0, SECOND), book(1, 3 * SECOND)),
-        ((None, 1), (Some(Some(())), 2))
+        futures::join!(buy(0, now - SECOND), buy(1, now)),
+        (Err(BusyCause::SlowDatabase.to_string()), Ok(()))
     );
-    assert_eq!(sales[0].sold(), 1);
+    assert_eq!(sales[0].sold(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -255,7 +261,7 @@ async fn four_blocked_sales_and_a_busy_one_leave_room_for_a_quiet_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_payment_does_not_wait_for_the_turn_of_every_sale() {
+async fn a_payment_does_not_wait_for_a_batch_of_every_sale() {
     for (blocked, mut rng) in [0, 4].into_iter().zip(seeds(2)) {
         let setup = Setup {
             sales: 200,
@@ -279,17 +285,20 @@ async fn a_payment_does_not_wait_for_the_turn_of_every_sale() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_line_never_holds_more_than_its_bound() {
+async fn a_queue_never_holds_more_than_its_bound() {
     let sales = Setup::plain().start();
-    let mut places = Vec::new();
-    for _ in 0..2 * QUEUE_MAX {
-        let mut place = Box::pin(Arc::clone(&sales[0].line).reach_head(Instant::now()));
-        let state = futures::poll!(&mut place);
-        if !matches!(state, std::task::Poll::Ready(Err(_))) {
-            places.push((place, state));
+    let queue = &sales[0].checkout.queue;
+    let entry = |buyer| queue.entry(sales[0].order(buyer), Instant::now());
+    let entries = Vec::from_iter((0..2 * QUEUE_MAX).map(entry));
+
+    let mut admitted = 0;
+    for entry in &entries {
+        if tokio::task::unconstrained(entry.admission()).await.is_ok() {
+            admitted += 1;
+            assert!(entry.next_batch().now_or_never().is_none());
         }
     }
-    assert_eq!(places.len(), QUEUE_MAX + 32);
+    assert_eq!(admitted, QUEUE_MAX);
 }
 
 #[tokio::test(start_paused = true)]
@@ -314,7 +323,7 @@ async fn a_lasting_overload_is_refused_on_arrival() {
     }
 }
 
-/// Refusals take the processor from the bookings, so a line must not begin them while its buyers would be served.
+/// Refusals take the processor from the bookings, so a queue must not begin them while its buyers would be served.
 #[tokio::test(start_paused = true)]
 async fn a_spike_that_fits_into_the_wait_is_not_refused() {
     for mut rng in seeds(3) {
@@ -334,31 +343,37 @@ async fn in_a_lasting_overload_the_wait_settles_at_two_thirds_of_the_longest() {
         let late = with(&calls, Response::Booked).filter(|it| it.time.start > 20 * SECOND);
         let waits_s = Vec::from_iter(late.map(|it| it.wait().as_secs_f64()));
         let mean_s = waits_s.iter().sum::<f64>() / waits_s.len() as f64;
-        // The 32 purchases at the head add 0.4 s.
-        assert!((3.5..4.0).contains(&mean_s), "{factor}: {mean_s}");
+        // The booking adds 0.2 s.
+        assert!((3.4..3.7).contains(&mean_s), "{factor}: {mean_s}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_buyer_who_waited_in_line_is_asked_back_that_much_sooner() {
-    let sales = Setup::plain().start();
+async fn a_buyer_who_waited_in_the_queue_is_asked_back_that_much_sooner() {
+    let sales = Setup {
+        stock: 1040,
+        ..Setup::plain()
+    }
+    .start();
     let arrived = Instant::now();
     let mut rng = StdRng::seed_from_u64(0);
     let retries_s = async {
+        // The sell-out is eight seconds away.
         sleep(5 * SECOND).await;
-        let outlook = |_| Outlook {
-            sells_out_in: 8 * SECOND,
-            closes_in: Duration::MAX,
-        };
-        let retry_s = |arrived| sales[0].line.schedule_retry(arrived, outlook, 0.0);
-        // These buyers' turns extend beyond the sell-out.
+        let order = sales[0].order(0);
+        let retry_s = |arrived| sales[0].checkout.queue.schedule_retry(&order, arrived);
+        // These buyers' retries extend beyond the sell-out.
         for _ in 0..2000 {
             retry_s(Instant::now());
         }
-        [arrived, Instant::now()].map(retry_s)
+        [arrived, Instant::now()].map(|arrived| (0..200).map(|_| retry_s(arrived)).min().unwrap())
     };
-    let (_, retries_s) = futures::join!(load(&sales, 400.0, 6 * SECOND, &mut rng), retries_s);
-    assert_eq!(retries_s, [3, 8]);
+    let (_, [waited_s, new_s]) =
+        futures::join!(load(&sales, 400.0, 6 * SECOND, &mut rng), retries_s);
+    assert!(
+        (7..=9).contains(&new_s) && new_s - waited_s == 5,
+        "{waited_s}, {new_s}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -384,13 +399,13 @@ async fn a_long_period_of_short_waits_does_not_admit_a_later_spike() {
         join_all((0..60).map(client)),
         join_all((0..3200).map(buy_later))
     );
-    // About 1,500 arrive before the line is full, and it books a third of those.
+    // About 1,500 arrive before the queue is full, and it books a third of those.
     let late = with(&spike, Response::Refused).filter(|it| it.wait() > SECOND);
     assert!(late.count() < 1600);
 }
 
 #[tokio::test(start_paused = true)]
-async fn beyond_the_limit_of_a_slow_sale_nobody_waits_for_room() {
+async fn beyond_the_limit_of_a_slow_sale_nobody_waits() {
     for mut rng in seeds(1) {
         let sales = Setup {
             stock: 200,
@@ -407,7 +422,7 @@ async fn beyond_the_limit_of_a_slow_sale_nobody_waits_for_room() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn just_before_the_sell_out_nobody_is_sent_away_for_lack_of_room() {
+async fn just_before_the_sell_out_nobody_is_sent_away_by_the_limit() {
     for mut rng in seeds(3) {
         let sales = Setup {
             stock: 110,
@@ -427,7 +442,7 @@ async fn clients_whose_wait_fits_are_served_in_order_and_never_refused() {
         for buyer in (client..1500).step_by(300) {
             let before = sale.sold();
             assert_eq!(sale.buy(buyer).await, Response::Booked);
-            // Only the purchases of one pre-check, or at the head, can change places.
+            // Only the purchases of one pre-check, or in concurrent batches, can overtake each other.
             assert!(sale.sold() - before <= 300 + 32, "{buyer} was overtaken");
         }
     };
@@ -451,7 +466,11 @@ async fn obedient_buyers_get_the_units_that_there_was_time_to_sell() {
         // a few seconds for the rounding of `Retry-After`.
         let arrivals = SECOND.mul_f64(rng.random_range(0.0..8.0));
         let needed = SECOND.mul_f64(setup.stock as f64 / setup.capacity());
-        let closes_at = Instant::now() + arrivals.max(setup.stall.end) + 2 * needed + 3 * SECOND;
+        let setup = Setup {
+            closes_after: arrivals.max(setup.stall.end) + 2 * needed + 3 * SECOND,
+            ..setup
+        };
+        let closes_at = Instant::now() + setup.closes_after;
         let sale = setup.start().remove(0);
 
         let mut buyers = JoinSet::new();
@@ -461,13 +480,11 @@ async fn obedient_buyers_get_the_units_that_there_was_time_to_sell() {
             buyers.spawn(async move {
                 sleep(arrivals.mul_f64(rng.random())).await;
                 let mut arrived = Instant::now();
-                while sale.buy(buyer).await == Response::Refused {
-                    let outlook = |rate_per_s| Outlook {
-                        sells_out_in: SECOND
-                            .mul_f64((setup.stock - sale.sold()) as f64 / rate_per_s),
-                        closes_in: closes_at - Instant::now(),
-                    };
-                    let retry_s = sale.line.schedule_retry(arrived, outlook, rng.random());
+                while let Err(refusal) = sale.try_to_buy(buyer).await
+                    && let Some(retry_s) =
+                        sale.checkout
+                            .retry_after_s(&sale.order(buyer), arrived, &refusal)
+                {
                     sleep(Duration::from_secs(retry_s)).await;
                     arrived = Instant::now();
                 }
@@ -476,4 +493,109 @@ async fn obedient_buyers_get_the_units_that_there_was_time_to_sell() {
         sleep_until(closes_at).await;
         assert_eq!(sale.sold(), setup.stock, "{setup:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purchase_whose_caller_has_gone_is_neither_booked_nor_reserved() {
+    for strategy in [Strategy::Database, Strategy::Gate, Strategy::Lock] {
+        for batch_size in [1, 8, 500] {
+            let setup = Setup {
+                strategy,
+                batch_size,
+                stall: SECOND..4 * SECOND,
+                ..Setup::plain()
+            };
+            let sale = setup.start().remove(0);
+            sale.buy(0).await;
+            sleep(SECOND / 2).await;
+
+            let callers = (1..=600).map(|buyer| timeout(SECOND, sale.buy(buyer)));
+            assert!(join_all(callers).await.iter().all(Result::is_err));
+            sleep(60 * SECOND).await;
+
+            // The holder of a lock has begun its critical section, which nothing stops.
+            let begun = if strategy == Strategy::Lock {
+                batch_size
+            } else {
+                0
+            };
+            assert!(sale.sold() <= 1 + begun, "{}: {setup:?}", sale.sold());
+            assert!(sale.reserved() <= sale.sold(), "{setup:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_names_what_the_purchase_waited_for() {
+    let causes = async |setup: Setup| {
+        let sales = setup.start();
+        let buy = async |buyer: usize| {
+            sleep(SECOND / 100 * buyer as u32).await;
+            match sales[buyer % sales.len()].try_to_buy(buyer).await {
+                Err(Refusal::Busy { cause }) => Some(cause.name()),
+                _ => None,
+            }
+        };
+        BTreeSet::from_iter(join_all((0..600).map(buy)).await.into_iter().flatten())
+    };
+    let blocked = Setup {
+        blocked: 1,
+        queue_wait: SECOND,
+        ..Setup::plain()
+    };
+    let stalled = Setup {
+        stall: SECOND..60 * SECOND,
+        ..Setup::plain()
+    };
+    let small_pool = Setup {
+        sales: 8,
+        pool: 2,
+        queue_wait: SECOND,
+        ..Setup::plain()
+    };
+
+    assert!(
+        causes(Setup {
+            strategy: Strategy::Lock,
+            ..blocked
+        })
+        .await
+        .contains("lock-wait")
+    );
+    assert!(
+        causes(stalled)
+            .await
+            .is_superset(&["queue-full", "queue-wait", "slow-database"].into())
+    );
+    assert!(causes(small_pool).await.contains("connection-wait"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_larger_batch_admits_no_more_purchases_during_a_stall() {
+    let admitted = async |batch_size| {
+        let sales = Setup {
+            batch_size,
+            blocked: 1,
+            ..Setup::plain()
+        }
+        .start();
+        let buy = async |buyer: usize| {
+            sleep(SECOND / 300 * buyer as u32).await;
+            let result = sales[0].try_to_buy(buyer).await;
+            !matches!(
+                result,
+                Err(Refusal::Busy {
+                    cause: BusyCause::QueueFull
+                })
+            )
+        };
+        let buyers = join_all((0..900).map(buy)).await;
+        buyers
+            .into_iter()
+            .filter(|is_admitted| *is_admitted)
+            .count()
+    };
+    let usual = admitted(64).await;
+    assert!(usual < 900);
+    assert_eq!(admitted(500).await, usual);
 }

@@ -19,7 +19,7 @@ const WORKERS: usize = 2;
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 static SCRIPT: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("../../../lua/rate_limit.lua")));
+    LazyLock::new(|| Script::new(include_str!("../../lua/rate_limit.lua")));
 
 #[derive(Debug)]
 pub(super) struct SharedBuckets {

@@ -4,15 +4,17 @@ mod local;
 mod shared;
 
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use local::LocalBuckets;
+use shared::SharedBuckets;
+use tokio::time::Instant;
 
 use crate::app::lock;
 use crate::domain::activity::{Activity, Rate, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::Line;
 use crate::gate::Redis;
-use local::LocalBuckets;
-use shared::SharedBuckets;
 
 #[derive(Debug)]
 pub(in crate::app) struct RateLimiter {
@@ -88,7 +90,7 @@ impl Limit {
             Some(shared) => shared.take(buckets).await,
             None => None,
         };
-        let take_locally = || lock(&self.local).take(buckets, Instant::now());
+        let take_locally = || lock(&self.local).take(buckets, Instant::now().into_std());
         if shared == Some(Decision::Admitted) {
             // The local buckets follow along, so that an outage does not refill them.
             take_locally();

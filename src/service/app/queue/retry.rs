@@ -15,11 +15,11 @@ const OVERBOOKING: f64 = 2.0;
 /// A retry is delayed by at most this multiple of the time that the overload has lasted.
 const EXTRAPOLATION_MAX: u32 = 3;
 
-/// Asks the refused buyers of one line back in turn.
+/// Asks the refused buyers of one queue back, one after another.
 #[derive(Debug, Default)]
 pub(super) struct RetrySchedule(Option<Overload>);
 
-/// A period in which purchases wait behind the head.
+/// A period in which purchases wait noticeably.
 #[derive(Debug)]
 struct Overload {
     since: Instant,
@@ -36,6 +36,12 @@ struct Bookings {
     count: u64,
 }
 
+impl Bookings {
+    fn per_s(self, now: Instant) -> f64 {
+        self.count as f64 / (now - self.first).max(RETRY_MIN).as_secs_f64()
+    }
+}
+
 /// What ends the sale for a refused buyer.
 pub(crate) struct Outlook {
     pub sells_out_in: Duration,
@@ -43,12 +49,13 @@ pub(crate) struct Outlook {
 }
 
 impl RetrySchedule {
-    pub(crate) fn begin_overload(&mut self, now: Instant) {
+    /// Records that purchases have waited `since` then.
+    pub(crate) fn begin_overload(&mut self, now: Instant, since: Instant) {
         match self.current(now) {
             Some(overload) => overload.ended = None,
             None => {
                 self.0 = Some(Overload {
-                    since: now,
+                    since,
                     ended: None,
                     bookings: None,
                     last_retry_at: now,
@@ -59,11 +66,11 @@ impl RetrySchedule {
 
     pub(crate) fn end_overload(&mut self, now: Instant) {
         if let Some(overload) = &mut self.0 {
-            overload.ended = Some(now);
+            overload.ended.get_or_insert(now);
         }
     }
 
-    pub(crate) fn record_booking(&mut self, now: Instant) {
+    pub(crate) fn record_bookings(&mut self, now: Instant, count: usize) {
         if let Some(overload) = self.current(now) {
             let bookings = overload.bookings.get_or_insert(Bookings {
                 first: now,
@@ -71,12 +78,18 @@ impl RetrySchedule {
                 count: 0,
             });
             bookings.last = now;
-            bookings.count += 1;
+            bookings.count += count as u64;
         }
     }
 
+    /// Returns the orders per second during the present overload, or 0 if there are none.
+    pub(crate) fn orders_per_s(&mut self, now: Instant) -> f64 {
+        let bookings = self.current(now).and_then(|overload| overload.bookings);
+        bookings.map_or(0.0, |it| it.per_s(now))
+    }
+
     /// Returns how long a refused buyer should stay away: until the buyers who were refused earlier
-    /// have had their turn, or until the sell-out gives everyone a final response.
+    /// have returned, or until the sell-out gives everyone a final response.
     pub(crate) fn schedule(
         &mut self,
         now: Instant,
@@ -90,16 +103,15 @@ impl RetrySchedule {
         let observed = overload
             .bookings
             .map_or(Duration::ZERO, |it| now - it.first);
-        let booked = overload.bookings.map_or(1, |it| it.count);
-        let rate_per_s = booked as f64 / observed.max(RETRY_MIN).as_secs_f64();
+        let rate_per_s = overload.bookings.map_or(1.0, |it| it.per_s(now));
 
         let limit = (observed * EXTRAPOLATION_MAX).clamp(soon, RETRY_MAX);
         let spacing = Duration::from_secs_f64(1.0 / (OVERBOOKING * rate_per_s));
-        let turn = (overload.last_retry_at - now + spacing).min(limit);
-        overload.last_retry_at = now + turn;
+        let slot = (overload.last_retry_at - now + spacing).min(limit);
+        overload.last_retry_at = now + slot;
 
         let outlook = outlook(rate_per_s);
-        let delay = turn.min(outlook.sells_out_in.saturating_add(soon.mul_f64(jitter)));
+        let delay = slot.min(outlook.sells_out_in.saturating_add(soon.mul_f64(jitter)));
         // The database may recover, and then needs its buyers back with time left to book them.
         let latest = outlook.closes_in / 2;
         if delay > latest {
@@ -139,13 +151,13 @@ mod tests {
     fn a_retry_waits_for_the_earlier_ones_or_for_the_sell_out_but_not_for_a_stall() {
         let mut schedule = RetrySchedule::default();
         let mut now = Instant::now();
-        schedule.begin_overload(now);
+        schedule.begin_overload(now, now);
         for _ in 0..200 {
-            schedule.record_booking(now);
+            schedule.record_bookings(now, 1);
             now += Duration::from_millis(10);
         }
-        let in_turn = delays_s(&mut schedule, now, Duration::MAX);
-        assert_eq!([0, 200, 1000, 4999].map(|n| in_turn[n]), [0, 1, 5, 6]);
+        let in_order = delays_s(&mut schedule, now, Duration::MAX);
+        assert_eq!([0, 200, 1000, 4999].map(|n| in_order[n]), [0, 1, 5, 6]);
         let at_the_sell_out = delays_s(&mut schedule, now, Duration::from_secs(3));
         assert_eq!([0, 4999].map(|n| at_the_sell_out[n]), [3, 4]);
 
