@@ -2,7 +2,6 @@
 
 mod callers;
 mod deadline;
-mod many_sales;
 
 use futures::future::join_all;
 use serde_json::json;

@@ -179,9 +179,12 @@ async fn callers_who_leave_during_a_stall_are_neither_refused_nor_served() {
     );
     assert_eq!(results["latency_ms"], json!({}));
     assert_eq!(results["record"], "full");
-    for (outcome, count) in [("abandoned", 48.0), ("busy", 0.0)] {
+    let busy = ["slow-database", "lock-wait", "queue-wait"]
+        .map(|cause| format!(r#""busy",cause="{cause}""#));
+    let expected = busy.iter().map(|outcome| (outcome.as_str(), 0.0));
+    for (outcome, count) in expected.chain([(r#""abandoned""#, 48.0)]) {
         let series =
-            format!(r#"flashlock_purchases_total{{strategy="db-for-update",outcome="{outcome}"}}"#);
+            format!(r#"flashlock_purchases_total{{strategy="db-for-update",outcome={outcome}}}"#);
         assert_eq!(shop.metric(0, &series).await, count);
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 pub(super) use self::size::{BatchRun, BatchSize};
-pub(super) use self::split::run_in_parts;
+pub(super) use self::split::{Part, run_in_parts};
 use super::lock;
 use crate::domain::busy::BusyCause;
 use crate::metric;
@@ -202,14 +202,14 @@ where
         // worker.
         tokio::spawn(call(items)).map(|joined| joined.unwrap_or(Err(StoreError::MayHaveCommitted)))
     };
-    let reply = |part: Vec<Request<T, R>>, results: Result<Vec<R>, StoreError>| match results {
+    let reply = |part: Part<Request<T, R>>, results: Result<Vec<R>, StoreError>| match results {
         Ok(results) => {
-            for (request, result) in part.into_iter().zip(results) {
+            for (request, result) in part.items.into_iter().zip(results) {
                 let _caller_left = request.reply.send(Ok(result));
             }
         }
         Err(error) => {
-            for request in part {
+            for request in part.items {
                 let _caller_left = request.reply.send(Err(error.clone()));
             }
         }

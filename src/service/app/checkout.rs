@@ -3,8 +3,9 @@
 //! | Step | In `src/service` | Possible response |
 //! |---|---|---|
 //! | Validate the cart | here | 400 |
-//! | Apply the rate limits | `app/rate_limit.rs` | 429 |
-//! | Deduplicate, with one read of the database that concurrent purchases share | `app/deduplicate.rs` | 200 for a replay, 409, 410, 422, 503 if paused |
+//! | Apply the user's rate limit | `app/rate_limit.rs` | 429 |
+//! | Deduplicate, with one read of the database that concurrent purchases share | `app/deduplicate.rs` | 200 for a replay, 409, 410, 422, 503 |
+//! | Apply the SKUs' rate limits | `app/rate_limit.rs` | 429 |
 //! | Wait in the sale's queue | `app/queue/state.rs` | 429, 503 `busy` |
 //! | Reserve the units in Redis, if the sale has a gate | `app/checkout/reserve.rs` | 202 with async booking, 409, 503 |
 //! | Deduct, and write the order and its event, in a batch | `app/sale/writer.rs`, `strategy/` | 201, or an error from `app/refusal.rs` |
@@ -58,6 +59,7 @@ pub(super) struct Checkout {
 pub(super) enum Path {
     Direct,
     Gated(Arc<dyn Reserver>),
+    /// Async booking, through the backlog in Redis.
     Queued(Arc<GateClient>, Arc<Backlog>),
 }
 
@@ -129,6 +131,8 @@ impl Checkout {
             sleep(REPLAY_LOOKUP_DELAY).await;
             if entry.is_waiting()
                 && let Some(replay) = self.find_replay(order).await
+                // Otherwise, the order may be this request's own.
+                && entry.is_waiting()
             {
                 return replay;
             }
@@ -162,14 +166,11 @@ impl Checkout {
         gate: &Arc<dyn Reserver>,
         entry: &Entry,
     ) -> Result<Outcome, Refusal> {
-        if let Reply::RuledOut = entry.admission().await?
-            && let Some(original) = read_by(
-                entry.deadline(),
-                self.precheck.check_on_arrival(&entry.order),
-            )
-            .await?
-        {
-            return Ok(Outcome::Replayed(original));
+        if let Reply::RuledOut = entry.admission().await? {
+            let read = self.precheck.check_on_arrival(&entry.order);
+            if let Some(original) = read_by(entry.deadline(), read).await? {
+                return Ok(Outcome::Replayed(original));
+            }
         }
 
         let checkout = Arc::clone(self);
@@ -232,9 +233,15 @@ impl Checkout {
             match entry.next_batch().await? {
                 Reply::Decided(Verdict::Written(order)) => return Ok(Outcome::Booked(order)),
                 Reply::Decided(Verdict::Expired) => return Err(entry.expiry()),
+                Reply::InDoubt => {
+                    let original = self.precheck.check(&entry.order).await.ok().flatten();
+                    return original
+                        .map(Outcome::Replayed)
+                        .ok_or(Refusal::OutcomeUnknown);
+                }
                 // A loser may be the replay of a winner, so only a fresh read can refuse it.
                 Reply::Decided(
-                    Verdict::SoldOut | Verdict::Duplicate | Verdict::Conflict | Verdict::NotSelling,
+                    Verdict::SoldOut | Verdict::Duplicate | Verdict::Conflict | Verdict::Rejected,
                 )
                 | Reply::RuledOut
                 | Reply::Admitted => {}
@@ -303,7 +310,7 @@ impl Checkout {
     }
 }
 
-/// Runs a step that has no effect, and gives it up at `deadline`.
+/// Runs a step that books nothing, and gives it up at `deadline`.
 async fn read_by<T>(
     deadline: Instant,
     read: impl Future<Output = Result<T, Refusal>>,

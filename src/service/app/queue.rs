@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 use self::rules::{LockSet, Rules};
 pub(super) use self::rules::{START_TIME, transactions_max};
 use self::state::{Action, Event, Facts, Id, QueueState};
-use super::batch::run_in_parts;
+use super::batch::{Part, run_in_parts};
 use super::deduplicate::{Database, LastRead};
 use super::lock;
 use crate::domain::activity::Activity;
@@ -76,6 +76,8 @@ pub(super) enum Reply {
     /// The last read of the stock says that the purchase has lost. That read may be stale.
     RuledOut,
     Decided(Verdict),
+    /// The batch has left the purchase out, but an earlier attempt may have committed it, or may still do so.
+    InDoubt,
 }
 
 /// A purchase's handle to the queue. Dropping any clone [withdraws](Self::withdraw) the purchase.
@@ -266,7 +268,7 @@ impl Queue {
                 .catch_unwind()
                 .map(|ended| ended.unwrap_or(Err(StoreError::MayHaveCommitted)))
         };
-        let finish = |part: Vec<Member>, applied: Applied| {
+        let finish = |part: Part<Member>, applied: Applied| {
             booked += applied.iter().flatten().filter_map(Verdict::order).count();
             lock(&self.contents).deliver(&part, applied);
         };
@@ -300,15 +302,21 @@ impl Contents {
         orders.into_iter().map(member).collect()
     }
 
-    fn deliver(&mut self, part: &[Member], applied: Applied) {
+    fn deliver(&mut self, part: &Part<Member>, applied: Applied) {
         match applied {
             Ok(verdicts) => {
-                for (member, verdict) in part.iter().zip(verdicts) {
-                    self.reply(member.id, Ok(Reply::Decided(verdict)));
+                for (member, verdict) in part.items.iter().zip(verdicts) {
+                    let is_in_doubt = part.may_be_applied && verdict.order().is_none();
+                    let reply = if is_in_doubt {
+                        Reply::InDoubt
+                    } else {
+                        Reply::Decided(verdict)
+                    };
+                    self.reply(member.id, Ok(reply));
                 }
             }
             Err(error) => {
-                for member in part {
+                for member in &part.items {
                     self.reply(member.id, Err(error.clone().into()));
                 }
             }

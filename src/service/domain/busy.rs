@@ -46,7 +46,7 @@ pub enum BusyCause {
     #[error("the activity has just been changed; retry the same request")]
     ActivityChanged,
     #[error(
-        "the order is not booked yet, because it waits in the activity's backlog; retry the same \
+        "the order is not booked yet, because it waits in the activity's queue; retry the same \
          request"
     )]
     OrderQueued,

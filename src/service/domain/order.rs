@@ -87,8 +87,8 @@ pub enum Verdict {
     Duplicate,
     /// Another transaction was faster, or has locked the order.
     Conflict,
-    /// The activity does not sell now.
-    NotSelling,
+    /// The whole batch was rejected, usually because the activity does not sell now.
+    Rejected,
 }
 
 impl Verdict {

@@ -4,8 +4,10 @@
 //! under way, and close their connections to the database.
 
 use std::future::{pending, poll_fn};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rustix::net::{RecvFlags, recv};
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 
@@ -15,15 +17,24 @@ tokio::task_local! {
 
 /// A client's connection, which hyper and the handlers use from one task.
 #[derive(Clone)]
-pub(super) struct Peer(Arc<Mutex<TcpStream>>);
+pub(super) struct Peer(Arc<Connection>);
+
+struct Connection {
+    stream: Mutex<TcpStream>,
+    /// Whether no handler has looked for a disconnect yet.
+    is_new: AtomicBool,
+}
 
 impl Peer {
     pub(super) fn new(stream: TcpStream) -> Self {
-        Self(Arc::new(Mutex::new(stream)))
+        Self(Arc::new(Connection {
+            stream: Mutex::new(stream),
+            is_new: AtomicBool::new(true),
+        }))
     }
 
     pub(super) fn stream(&self) -> MutexGuard<'_, TcpStream> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.stream.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes this the client of the handlers that `serving` runs.
@@ -38,6 +49,16 @@ pub(super) async fn disconnect() {
     let Ok(peer) = CURRENT.try_get() else {
         return pending().await;
     };
+    // Tokio reads from a new connection before its first event, and so would not know of a close yet.
+    if peer.0.is_new.swap(false, Ordering::Relaxed)
+        && let Ok((0, _)) = recv(
+            &*peer.stream(),
+            &mut [0_u8],
+            RecvFlags::PEEK | RecvFlags::DONTWAIT,
+        )
+    {
+        return;
+    }
     let peek = poll_fn(|context| {
         peer.stream()
             .poll_peek(context, &mut ReadBuf::new(&mut [0]))

@@ -12,6 +12,7 @@ use crate::store::{Rejection, StoreError};
 use crate::tally::Tally;
 
 /// A record remembers this many of the processes that wrote last.
+/// A repeated write is recognized only if fewer processes have written since its first attempt.
 const WRITERS_MAX: usize = 256;
 const INSERT: &str = "INSERT INTO activity_result (activity_id, version, record) VALUES (?, 0, ?)";
 

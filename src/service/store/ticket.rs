@@ -6,11 +6,13 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::time::Instant;
 
-const OPEN: u8 = 0;
+/// The bits of a ticket's state. A withdrawal takes effect only while the ticket is not claimed.
 const CLAIMED: u8 = 1;
 const WITHDRAWN: u8 = 2;
 
 /// A purchase's right to be booked. Either its transaction claims it, or its caller withdraws it, but never both.
+///
+/// A transaction claims it just before its write or its `BEGIN`, and the holder of a distributed lock as soon as it has the lock.
 #[derive(Debug, Clone)]
 pub(crate) struct Ticket {
     pub deadline: Instant,
@@ -21,30 +23,30 @@ impl Ticket {
     pub(crate) fn new(deadline: Instant) -> Self {
         Self {
             deadline,
-            state: Arc::new(AtomicU8::new(OPEN)),
+            state: Arc::default(),
         }
     }
 
     /// Returns whether a transaction may book the purchase. That is decided by the first call.
     pub(crate) fn claim(&self) -> bool {
-        let is_in_time = Instant::now() < self.deadline;
-        self.decide(if is_in_time { CLAIMED } else { WITHDRAWN }) == CLAIMED
+        let decision = if Instant::now() < self.deadline {
+            CLAIMED
+        } else {
+            WITHDRAWN
+        };
+        let earlier = self.state.compare_exchange(0, decision, SeqCst, SeqCst);
+        earlier.err().unwrap_or(decision) & CLAIMED != 0
     }
 
-    /// Returns whether it is certain that no transaction will book the purchase.
+    /// Returns whether it is certain that no transaction will book the purchase. Otherwise, only the one that
+    /// has claimed the ticket still may.
     pub(crate) fn withdraw(&self) -> bool {
-        self.decide(WITHDRAWN) == WITHDRAWN
+        self.state.fetch_or(WITHDRAWN, SeqCst) & CLAIMED == 0
     }
 
     /// Undoes the claim of a transaction that has left the purchase out. Returns `false` if it was withdrawn.
     pub(crate) fn reopen(&self) -> bool {
-        self.state.compare_exchange(CLAIMED, OPEN, SeqCst, SeqCst) != Err(WITHDRAWN)
-    }
-
-    /// Sets the state of an open ticket, and returns the state afterwards.
-    fn decide(&self, state: u8) -> u8 {
-        let earlier = self.state.compare_exchange(OPEN, state, SeqCst, SeqCst);
-        earlier.err().unwrap_or(state)
+        self.state.fetch_and(!CLAIMED, SeqCst) & WITHDRAWN == 0
     }
 }
 
@@ -66,5 +68,22 @@ impl Tickets {
     /// Returns the time after which no purchase of the batch is worth waiting for.
     pub(crate) fn last_deadline(&self) -> Option<Instant> {
         self.0.iter().map(|ticket| ticket.deadline).max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_withdrawal_during_one_transaction_stops_the_next() {
+        let ticket = Ticket::new(Instant::now() + Duration::from_hours(1));
+        assert!(ticket.claim() && ticket.reopen() && ticket.claim());
+        assert!(!ticket.withdraw());
+        assert!(ticket.claim());
+        assert!(!ticket.reopen());
+        assert!(!ticket.claim());
     }
 }

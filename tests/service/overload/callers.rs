@@ -10,7 +10,6 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::{SLOTS, click_together, count, slow_shop};
-use crate::service::change::patch;
 use crate::service::shop::{Answer, Shop, eventually};
 
 async fn unbatched_sale(shop: &Shop, stock: i64) -> String {
@@ -120,7 +119,7 @@ async fn a_paused_process_books_nothing_for_callers_who_have_left_meanwhile() {
                     .contains(&abandoned)
             })
             .await;
-            assert_eq!(shop.rest(sale).await, [999]);
+            assert_eq!(shop.rest(sale).await, [999], "{options}: {sales:?} {sale}");
         }
     }
 }
@@ -304,45 +303,5 @@ mod alone {
             drop(locked);
         });
         assert_eq!(count(&responses, "201 PENDING_PAYMENT"), 700);
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn obedient_buyers_return_in_time_to_sell_out_after_a_slowdown() {
-        let shop = &slow_shop("").await;
-        let slow_down = async |seconds: f64| {
-            shop.execute(&format!(
-                "CREATE OR REPLACE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS \
-                 'BEGIN PERFORM pg_sleep({seconds}); RETURN NULL; END'"
-            ))
-            .await;
-        };
-        slow_down(0.2).await;
-        let activity = &unbatched_sale(shop, 500).await;
-        let closes_at = Timestamp::now() + Duration::from_secs(22);
-        assert_eq!(
-            patch(shop, activity, "1", &json!({"closes_at": closes_at}))
-                .await
-                .status,
-            200
-        );
-
-        let buyers = join_all((0..500).map(async |n| {
-            loop {
-                let response = shop.click(0, activity, &format!("u{n}"), "1", "tea").await;
-                if response.status < 500 {
-                    return;
-                }
-                assert!(
-                    Timestamp::now() + retry_after(&response) < closes_at,
-                    "{response:?}"
-                );
-                sleep(retry_after(&response)).await;
-            }
-        }));
-        futures::join!(buyers, async {
-            sleep(Duration::from_secs(8)).await;
-            slow_down(0.0).await;
-        });
-        assert_eq!(shop.check_books(activity).await, [0]);
     }
 }

@@ -8,10 +8,10 @@ use tokio::time::Instant;
 use super::size::BatchRun;
 use crate::store::{Rejection, StoreError};
 
-struct Part<T> {
-    items: Vec<T>,
+pub(in crate::app) struct Part<T> {
+    pub items: Vec<T>,
     /// Whether an earlier attempt with these items had an unknown outcome.
-    may_be_applied: bool,
+    pub may_be_applied: bool,
 }
 
 /// What to do after a part of a batch has failed.
@@ -28,7 +28,7 @@ enum Remedy {
 pub(in crate::app) async fn run_in_parts<T, R, F>(
     batch: Vec<T>,
     attempt: impl Fn(&[T]) -> F,
-    mut finish: impl FnMut(Vec<T>, Result<R, StoreError>),
+    mut finish: impl FnMut(Part<T>, Result<R, StoreError>),
 ) -> BatchRun
 where
     F: Future<Output = Result<R, StoreError>>,
@@ -44,7 +44,7 @@ where
         let started = Instant::now();
         let error = match attempt(&part.items).await {
             Ok(result) => {
-                finish(part.items, Ok(result));
+                finish(part, Ok(result));
                 continue;
             }
             Err(error) => error,
@@ -54,8 +54,8 @@ where
         let mut fail = |part: Part<T>| {
             has_timed_out |= part.may_be_applied || matches!(error, StoreError::TimedOut(_));
             match part.may_be_applied {
-                true => finish(part.items, Err(StoreError::MayHaveCommitted)),
-                false => finish(part.items, Err(error.clone())),
+                true => finish(part, Err(StoreError::MayHaveCommitted)),
+                false => finish(part, Err(error.clone())),
             }
         };
         match remedy(&error, part.items.len(), started.elapsed()) {
@@ -113,7 +113,7 @@ mod tests {
             ready(attempt(part.len()))
         };
         run_in_parts((0..16).collect(), count, |part, result| {
-            for item in part {
+            for item in part.items {
                 results[item] = result
                     .clone()
                     .map_or_else(|it| Refusal::from(it).name(), |()| "ok");

@@ -45,6 +45,7 @@ impl Setup {
             stall: Range::default(),
             queue_wait: 5 * SECOND,
             closes_after: 3600 * SECOND,
+            loses_commits: false,
         }
     }
 
@@ -239,7 +240,7 @@ async fn a_purchase_outlasts_an_older_one_in_its_stalled_batch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn four_blocked_sales_and_a_busy_one_leave_room_for_a_quiet_one() {
+async fn four_blocked_sales_and_a_busy_one_do_not_delay_a_quiet_one() {
     for mut rng in seeds(10) {
         let random = Setup::random(&mut rng);
         let setup = Setup {
@@ -598,4 +599,43 @@ async fn a_larger_batch_admits_no_more_purchases_during_a_stall() {
     let usual = admitted(64).await;
     assert!(usual < 900);
     assert_eq!(admitted(500).await, usual);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purchase_whose_commit_is_in_doubt_receives_no_final_refusal() {
+    // The sale ends between the failed commit and the second attempt.
+    let sales = Setup {
+        batch_size: 2,
+        loses_commits: true,
+        closes_after: SECOND * 45 / 100,
+        ..Setup::plain()
+    }
+    .start();
+    for result in join_all((0..2).map(|buyer| sales[0].try_to_buy(buyer))).await {
+        assert!(matches!(result, Err(Refusal::OutcomeUnknown)), "{result:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn batches_grow_while_the_pool_is_busy_and_do_not_expire_after_their_read() {
+    for (sales, batch_size, round_trip_ms, buyers_per_s, confirmed_min) in [
+        (50, 64, 50, 200.0, 1900),
+        (24, 64, 100, 100.0, 950),
+        // With two round trips per order, the 16 connections could book 800 of these 2,000 buyers.
+        (8, 1, 100, 200.0, 700),
+    ] {
+        let setup = Setup {
+            sales,
+            batch_size,
+            round_trip: Duration::from_millis(round_trip_ms),
+            queue_wait: SECOND,
+            ..Setup::plain()
+        };
+        let mut rng = StdRng::seed_from_u64(0);
+        let calls = load(&setup.start(), buyers_per_s, 10 * SECOND, &mut rng).await;
+        let confirmed = with(&calls, Response::Booked)
+            .filter(|it| it.wait() < 3 * SECOND)
+            .count();
+        assert!(confirmed >= confirmed_min, "{confirmed}: {setup:?}");
+    }
 }

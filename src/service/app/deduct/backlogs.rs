@@ -169,14 +169,14 @@ impl App {
 
     /// Notices entries that other processes have queued, and queues that have drained.
     pub(in crate::app) async fn poll_queues(&self) -> Result<bool, Refusal> {
-        let turn = {
+        let polled = {
             let mut sales = lock(&self.queued_sales);
             let count = sales.len().min(QUEUES_PER_POLL);
-            let turn = sales[..count].to_vec();
+            let polled = sales[..count].to_vec();
             sales.rotate_left(count);
-            turn
+            polled
         };
-        join_all(turn.iter().map(|sale| self.poll_queue(sale))).await;
+        join_all(polled.iter().map(|sale| self.poll_queue(sale))).await;
         Ok(false)
     }
 

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | A sale takes twice its stock in concurrent purchases. Others wait for up to a second, if the queue is quick or the sell-out near | 429 |
 //! | Once the oldest purchase has used a third of `--queue-wait-ms`, the queue takes newcomers only in proportion to its orders: two for each at first, and one when that wait has doubled | `queue-full` |
-//! | A purchase that is in no batch after `--queue-wait-ms` leaves | `queue-wait` or `connection-wait` |
-//! | Half a second later it also leaves a batch, unless the transaction has begun | `lock-wait` or `slow-database` |
+//! | A purchase that is in no batch a quarter of a second after `--queue-wait-ms` leaves. One that waits for the gate leaves on time | `queue-wait` or `connection-wait` |
+//! | Another quarter of a second later, it also leaves a batch, unless the transaction has begun | `lock-wait` or `slow-database` |
 //!
 //! A purchase that the last read of the stock rules out does not wait, but is sent back to the pre-check. A batch
 //! is formed only once it has its connection, so it grows while the pool is busy.

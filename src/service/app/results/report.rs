@@ -55,7 +55,7 @@ struct OutcomeCount {
     outcome: String,
     status: u16,
     count: u64,
-    /// For `busy`, the count of each `cause`. Processes of releases before 0.7 record none.
+    /// For `busy`, the count of each `cause`. They add up to less if older releases have served the sale.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     causes: BTreeMap<String, u64>,
 }

@@ -37,7 +37,7 @@ impl Booker for StockWriter {
         let verdicts = match self.book_in(&session, orders).await {
             // These errors do not apply to replays in the batch, so each purchase is checked on its own.
             Err(StoreError::Conflict) => vec![Verdict::Conflict; orders.len()],
-            Err(StoreError::Rejected(_)) => vec![Verdict::NotSelling; orders.len()],
+            Err(StoreError::Rejected(_)) => vec![Verdict::Rejected; orders.len()],
             applied => applied?,
         };
         if let Some(gate) = &self.gate {

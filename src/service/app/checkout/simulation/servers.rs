@@ -56,6 +56,8 @@ pub(super) struct Setup {
     pub stall: Range<Duration>,
     pub queue_wait: Duration,
     pub closes_after: Duration,
+    /// The connection of each batch with several orders fails while it commits.
+    pub loses_commits: bool,
 }
 
 #[derive(Debug)]
@@ -222,6 +224,9 @@ impl Booker for SaleServers {
             began = Some(Instant::now());
         }
         self.servers.statement(lane).await?;
+        if self.servers.started.elapsed() >= setup.closes_after {
+            return Ok(vec![Verdict::Rejected; orders.len()]);
+        }
 
         let wait = LOCK_TIMEOUT.min(last_deadline - Instant::now());
         let _write = permits
@@ -237,6 +242,10 @@ impl Booker for SaleServers {
             return Err(StoreError::TimedOut(BusyCause::LockWait));
         }
         self.servers.round_trip().await;
+
+        if setup.loses_commits && orders.len() > 1 {
+            return Err(StoreError::MayHaveCommitted);
+        }
 
         let mut stored = lock(&self.servers.orders);
         let stored = stored.entry(self.id).or_default();
