@@ -106,6 +106,7 @@ impl Pool {
     /// a new one because of its limit, this waits for one that is in use.
     pub(super) async fn get(&self, lane: Lane<'_>) -> Result<Connection, StoreError> {
         let started = Instant::now();
+        let mut has_retried = false;
         loop {
             let permit = self.permits.for_statement(lane).await?;
             match self.take_or_open().await {
@@ -120,7 +121,17 @@ impl Pool {
                 session => {
                     let mut connection = self.lend(session, permit)?;
                     if !connection.is_checked() {
-                        Box::pin(self.confirmed.check(&mut connection)).await?;
+                        let checked_from = Instant::now();
+                        match Box::pin(self.confirmed.check(&mut connection)).await {
+                            // The health check leaves a connection idle without this check, and it may have been closed since.
+                            Err(StoreError::MayHaveRun)
+                                if !has_retried && checked_from.elapsed() < CLOSED_DETECTION =>
+                            {
+                                has_retried = true;
+                                continue;
+                            }
+                            checked => checked?,
+                        }
                         connection.mark_checked();
                     }
                     return Ok(connection);
