@@ -23,6 +23,7 @@ mod input;
 mod isolation;
 mod java_shop;
 mod job_cost;
+mod large_pages;
 mod late_commit;
 mod life;
 mod limit;

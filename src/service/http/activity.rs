@@ -7,6 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
+use futures::TryFutureExt;
 use jiff::{SignedDuration, Timestamp};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, Path, Query, decode_fields};
-use super::page::{Page, PageQuery};
+use super::page::{Listed, Page, PageQuery};
 use crate::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
 use crate::domain::activity::{
     Activity, ActivityFilter, ActivityState, Phase, Sku, check_name, is_units,
@@ -196,11 +197,25 @@ pub(super) async fn list(
 ) -> Result<Json<Page<ActivityStatus>>, Refusal> {
     let query = PageQuery { cursor, limit };
     let filter = ActivityFilter { phase, strategy };
-    let activities = app.reads.activities(filter, cursor, query.limit()?).await?;
-    let activities = activities.iter().map(ActivityStatus::from).collect();
-    Ok(Json(query.page(activities, |activity| {
-        activity.settings.id.to_string()
-    })))
+    let read = |after, size| {
+        let snapshots = app.reads.activities(filter, after, size);
+        snapshots.map_ok(|page| page.iter().map(ActivityStatus::from).collect())
+    };
+    query.read(cursor, read).await.map(Json)
+}
+
+impl Listed for ActivityStatus {
+    type Position = Uuid;
+    /// An activity can have a hundred SKUs, each with a row of its own.
+    const CHUNK: i64 = 25;
+
+    fn position(&self) -> Uuid {
+        self.settings.id
+    }
+
+    fn skus(&self) -> usize {
+        self.settings.skus.len()
+    }
 }
 
 /// The settings that can change after an activity is created. A value that equals the current one

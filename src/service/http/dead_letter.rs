@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::extract::{AppState, Path, Query};
-use super::page::{Page, PageQuery};
+use super::page::{Listed, Page, PageQuery};
 use crate::domain::error::{ProblemType, Refusal};
 use crate::store::DeadLetter;
 
@@ -38,8 +38,20 @@ pub(super) async fn list(
     State(app): AppState,
     Query(query): Query<PageQuery<Uuid>>,
 ) -> Result<Json<Page<DeadLetter>>, Refusal> {
-    let letters = app.store.dead_letters(query.cursor, query.limit()?).await?;
-    Ok(Json(query.page(letters, |letter| letter.id.to_string())))
+    let read = |after, size| app.store.dead_letters(after, size);
+    query.read(query.cursor, read).await.map(Json)
+}
+
+impl Listed for DeadLetter {
+    type Position = Uuid;
+
+    fn position(&self) -> Uuid {
+        self.id
+    }
+
+    fn skus(&self) -> usize {
+        self.payload["data"]["lines"].as_array().map_or(1, Vec::len)
+    }
 }
 
 /// Replay a dead letter

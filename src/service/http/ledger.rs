@@ -5,7 +5,7 @@ use axum::extract::State;
 use uuid::Uuid;
 
 use super::extract::{AppState, Path, Query};
-use super::page::{Page, PageQuery};
+use super::page::{Listed, Page, PageQuery};
 use crate::domain::error::{ProblemType, Refusal};
 use crate::store::{LedgerEntry, LedgerPosition};
 
@@ -27,8 +27,14 @@ pub(super) async fn read(
     Query(query): Query<PageQuery<String>>,
 ) -> Result<Json<Page<LedgerEntry>>, Refusal> {
     let after = query.position(LedgerPosition::parse)?;
-    let entries = app.store.ledger(id, after, query.limit()?).await?;
-    Ok(Json(
-        query.page(entries, |entry| entry.position.to_string()),
-    ))
+    let read = |after, size| app.store.ledger(id, after, size);
+    query.read(after, read).await.map(Json)
+}
+
+impl Listed for LedgerEntry {
+    type Position = LedgerPosition;
+
+    fn position(&self) -> LedgerPosition {
+        self.position
+    }
 }

@@ -1,5 +1,6 @@
 //! Routes that create, read, list and cancel orders.
 
+use std::fmt;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -13,7 +14,7 @@ use uuid::Uuid;
 
 use super::extract::{AppState, Body, IdempotencyKey, OptionalBody, Path, Query};
 use super::order_ids::OrderIds;
-use super::page::{Page, PageQuery};
+use super::page::{Listed, Page, PageQuery};
 use super::{peer, problem};
 use crate::app::App;
 use crate::auth::Scope;
@@ -210,15 +211,7 @@ pub(super) async fn list_by_activity(
     Path(activity): Path<Uuid>,
     Query(query): Query<PageQuery<String>>,
 ) -> Result<Json<Page<Order>>, Refusal> {
-    let orders = app
-        .store
-        .orders(
-            OrdersOf::Activity(activity),
-            query.position(parse_sort_key)?,
-            query.limit()?,
-        )
-        .await?;
-    Ok(Json(query.page(orders, encode_cursor)))
+    list(&app, OrdersOf::Activity(activity), &query).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -247,16 +240,22 @@ pub(super) async fn list_by_user(
         limit,
     }): Query<UserPageQuery>,
 ) -> Result<Json<Page<Order>>, Refusal> {
-    let query = PageQuery { cursor, limit };
-    let orders = app
-        .store
-        .orders(
-            OrdersOf::User(&user_id),
-            query.position(parse_sort_key)?,
-            query.limit()?,
-        )
-        .await?;
-    Ok(Json(query.page(orders, encode_cursor)))
+    list(&app, OrdersOf::User(&user_id), &PageQuery { cursor, limit }).await
+}
+
+async fn list(
+    app: &App,
+    of: OrdersOf<'_>,
+    query: &PageQuery<String>,
+) -> Result<Json<Page<Order>>, Refusal> {
+    let read = |after: Option<SortKey>, size| {
+        app.store
+            .orders(of, after.map(|key| (key.created_at, key.purchase)), size)
+    };
+    query
+        .read(query.position(SortKey::parse)?, read)
+        .await
+        .map(Json)
 }
 
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
@@ -299,17 +298,39 @@ pub(super) async fn search(
     Ok(Json(orders))
 }
 
-/// Encodes an order's sort key as `<creation time in milliseconds>.<purchase id>`.
-fn encode_cursor(order: &Order) -> String {
-    format!(
-        "{}.{}",
-        order.created_at.as_millisecond(),
-        order.id.purchase
-    )
+/// An order's position in a list. Its text is `<creation time in milliseconds>.<purchase id>`.
+pub(super) struct SortKey {
+    created_at: Timestamp,
+    purchase: Uuid,
 }
 
-fn parse_sort_key(cursor: &str) -> Option<(Timestamp, Uuid)> {
-    let (created_ms, purchase) = cursor.split_once('.')?;
-    let created_at = Timestamp::from_millisecond(created_ms.parse().ok()?).ok()?;
-    Some((created_at, purchase.parse().ok()?))
+impl SortKey {
+    fn parse(cursor: &str) -> Option<Self> {
+        let (created_ms, purchase) = cursor.split_once('.')?;
+        Some(Self {
+            created_at: Timestamp::from_millisecond(created_ms.parse().ok()?).ok()?,
+            purchase: purchase.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for SortKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.created_at.as_millisecond(), self.purchase)
+    }
+}
+
+impl Listed for Order {
+    type Position = SortKey;
+
+    fn position(&self) -> SortKey {
+        SortKey {
+            created_at: self.created_at,
+            purchase: self.id.purchase,
+        }
+    }
+
+    fn skus(&self) -> usize {
+        self.lines.len()
+    }
 }

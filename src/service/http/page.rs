@@ -1,6 +1,7 @@
 //! Cursor pagination for the routes that return lists.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
@@ -11,6 +12,24 @@ use crate::domain::error::Refusal;
 
 const DEFAULT_LIMIT: i64 = 100;
 const LIMIT_MAX: i64 = 1000;
+/// A page ends early once its items have this many SKUs together, so that no request needs much memory or
+/// keeps a thread from the purchases.
+const SKUS_MAX: usize = 2_500;
+
+/// An item of a list.
+pub(super) trait Listed {
+    /// Its position in the list. Its text is the cursor of the next page.
+    type Position: Display;
+    /// The most items that are read at a time.
+    const CHUNK: i64 = 250;
+
+    fn position(&self) -> Self::Position;
+
+    /// Returns the number of SKUs that it describes.
+    fn skus(&self) -> usize {
+        1
+    }
+}
 
 /// The query parameters that select a page. `C` is the type of the cursor.
 #[derive(Debug, Deserialize)]
@@ -30,18 +49,41 @@ pub(super) struct Page<T> {
 
 impl<C> PageQuery<C> {
     /// Returns the validated page size.
-    pub(super) fn limit(&self) -> Result<i64, Refusal> {
+    fn limit(&self) -> Result<i64, Refusal> {
         match self.limit.unwrap_or(DEFAULT_LIMIT) {
             limit @ 1..=LIMIT_MAX => Ok(limit),
             _ => Err(Refusal::invalid(format!("limit must be 1 to {LIMIT_MAX}"))),
         }
     }
 
-    /// Builds the response. Every full page has a `next` cursor, so the last page may be empty.
-    pub(super) fn page<T>(&self, items: Vec<T>, cursor: impl Fn(&T) -> String) -> Page<T> {
-        let is_full = items.len() as i64 == self.limit.unwrap_or(DEFAULT_LIMIT);
-        let next = items.last().filter(|_| is_full).map(cursor);
-        Page { items, next }
+    /// Reads the page that follows `after`. `read` returns as many items after a position as it is asked for,
+    /// unless the list ends. Only a page that has met that end lacks `next`, so the last page may be empty.
+    pub(super) async fn read<T: Listed, F, E>(
+        &self,
+        mut after: Option<T::Position>,
+        read: impl Fn(Option<T::Position>, i64) -> F,
+    ) -> Result<Page<T>, Refusal>
+    where
+        F: Future<Output = Result<Vec<T>, E>>,
+        Refusal: From<E>,
+    {
+        let mut missing = self.limit()?;
+        let mut items = Vec::new();
+        let mut skus = 0;
+        while missing > 0 && skus < SKUS_MAX {
+            let size = missing.min(T::CHUNK);
+            let chunk = read(after, size).await?;
+            let is_last = (chunk.len() as i64) < size;
+            after = chunk.last().map(T::position);
+            skus += chunk.iter().map(T::skus).sum::<usize>();
+            missing -= size;
+            items.extend(chunk);
+            if is_last {
+                return Ok(Page { items, next: None });
+            }
+        }
+        let next = after.map(|position| position.to_string());
+        Ok(Page { items, next })
     }
 }
 
@@ -66,7 +108,11 @@ impl<C> IntoParams for PageQuery<C> {
             .default(Some(DEFAULT_LIMIT.into()));
         vec![
             query_parameter("cursor", "The `next` field of the previous page.", cursor),
-            query_parameter("limit", "The maximum number of items.", limit),
+            query_parameter(
+                "limit",
+                "The maximum number of items. A page of large items can be shorter.",
+                limit,
+            ),
         ]
     }
 }

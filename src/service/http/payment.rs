@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::extract::{AppState, Body, OptionalBody, Path, Query};
 use super::order::OfUser;
-use super::page::{Page, PageQuery};
+use super::page::{Listed, Page, PageQuery};
 use crate::auth::Scope;
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
@@ -134,8 +134,16 @@ pub(super) async fn list_refunds(
     State(app): AppState,
     Query(query): Query<PageQuery<Uuid>>,
 ) -> Result<Json<Page<Refund>>, Refusal> {
-    let refunds = app.store.refunds(query.cursor, query.limit()?).await?;
-    Ok(Json(query.page(refunds, |refund| refund.id.to_string())))
+    let read = |after, size| app.store.refunds(after, size);
+    query.read(query.cursor, read).await.map(Json)
+}
+
+impl Listed for Refund {
+    type Position = Uuid;
+
+    fn position(&self) -> Uuid {
+        self.id
+    }
 }
 
 /// Mark a refund as done

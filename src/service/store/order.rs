@@ -36,7 +36,7 @@ const TABLES: [&str; 2] = ["orders", "order_tombstone"];
 const EXPIRY_LEASE_MS: i64 = 10_000;
 
 /// The filter of an order list.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub enum OrdersOf<'a> {
     Activity(Uuid),
     User(&'a UserId),
