@@ -5,6 +5,7 @@ mod unservable;
 mod writer;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
 pub(super) use self::unservable::Unservable;
@@ -46,6 +47,8 @@ pub(super) struct OpenSale {
     pub books: SharedRead<Vec<Book>>,
     pub checked_books: SharedRead<Vec<Book>>,
     writer: Arc<StockWriter>,
+    /// The checks of the cache since the sale has ended and was last used.
+    idle_checks: AtomicU8,
 }
 
 impl OpenSale {
@@ -76,6 +79,7 @@ impl OpenSale {
             books: SharedRead::default(),
             checked_books: SharedRead::default(),
             writer,
+            idle_checks: AtomicU8::new(0),
         })
     }
 

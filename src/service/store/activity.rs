@@ -159,16 +159,15 @@ impl Store {
         self.decode(&ACTIVITY, &row)
     }
 
-    /// Returns those of `ids` that exist, with their settings if they can be read.
+    /// Returns those of `ids` that exist, with their settings and state if they can be read.
     pub(crate) async fn activities_by_id(
         &self,
         ids: &[Uuid],
-    ) -> Result<HashMap<Uuid, Option<Activity>>, StoreError> {
+    ) -> Result<HashMap<Uuid, Option<(Activity, ActivityState)>>, StoreError> {
         let select = format!("SELECT {COLUMNS} FROM activity WHERE id {{in_ids}}");
         let mut activities = HashMap::new();
         for row in self.rows(self.dialect.sql_with_ids(&select, ids)).await? {
-            let settings = decode_activity(&row).ok().map(|(activity, _)| activity);
-            activities.insert(parse(&row, "id")?, settings);
+            activities.insert(parse(&row, "id")?, decode_activity(&row).ok());
         }
         Ok(activities)
     }

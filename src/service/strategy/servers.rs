@@ -112,3 +112,27 @@ impl std::fmt::Debug for Servers {
         f.write_str("Servers")
     }
 }
+
+#[cfg(test)]
+impl Servers {
+    /// Returns an SQLite database, with or without Redis.
+    pub(crate) fn for_unit_tests(database: &Connector, redis: Option<Redis>) -> Self {
+        Self {
+            replica_sets: redis
+                .as_ref()
+                .map(|redis| Arc::new(ReplicaSets::new(redis, None))),
+            redis,
+            locks: HashMap::new(),
+            rslock: None,
+            sink: None,
+            stream_master: None,
+            accepts_data_loss: false,
+            database: database.clone(),
+            monitor: Monitor::default(),
+            instruments: Instruments::default(),
+            is_sqlite: true,
+            allow_control: false,
+            all_redis: AllRedis::default(),
+        }
+    }
+}

@@ -1,20 +1,21 @@
 //! The activities that a process has loaded. Their settings never change, but retention can delete
 //! an activity, whose id may then be used again.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serde_json::json;
 use uuid::Uuid;
 
 use super::OpenSale;
 use crate::app::App;
-use crate::domain::activity::Activity;
+use crate::domain::activity::{Activity, ActivityState};
 use crate::domain::error::Refusal;
 use crate::domain::strategy::StrategyKind;
 
-/// An activity stays cached for this long after it closes, for late buyers.
-const CACHE_AFTER_END: SignedDuration = SignedDuration::from_hours(1);
+/// A sale that has ended stays cached for late buyers, until this many checks in a row have found it unused.
+const IDLE_CHECKS_MAX: u8 = 10;
 /// The most activities that one statement reads.
 const CHECK_SIZE: usize = 500;
 
@@ -33,6 +34,7 @@ impl App {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .get(&id)
+            .inspect(|sale| sale.idle_checks.store(0, Relaxed))
             .cloned()
     }
 
@@ -53,10 +55,6 @@ impl App {
             .open_sales
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        let cutoff = Timestamp::now() - CACHE_AFTER_END;
-        open_sales.retain(|_, sale| {
-            sale.activity.closes_at > cutoff || sale.backlog().is_some_and(|queue| queue.was_seen())
-        });
         Ok(Arc::clone(open_sales.entry(id).or_insert(Arc::new(sale))))
     }
 
@@ -68,29 +66,32 @@ impl App {
             .remove(&id);
     }
 
-    /// Evicts the activities that have been deleted or replaced, and those that the database can no
-    /// longer run. Always returns `false`.
+    /// Evicts the activities that have been deleted or replaced, those that the database can no longer run, and
+    /// those that have ended and are no longer used. Always returns `false`.
     pub(in crate::app) async fn evict_outdated_sales(&self) -> Result<bool, Refusal> {
-        let cached: Vec<Arc<Activity>> = {
+        let cached: Vec<Arc<OpenSale>> = {
             let sales = self
                 .open_sales
                 .read()
                 .unwrap_or_else(PoisonError::into_inner);
-            sales
-                .values()
-                .map(|sale| Arc::clone(&sale.activity))
-                .collect()
+            sales.values().cloned().collect()
         };
         for cached in cached.chunks(CHECK_SIZE) {
-            let ids: Vec<Uuid> = cached.iter().map(|activity| activity.id).collect();
+            let ids: Vec<Uuid> = cached.iter().map(|sale| sale.activity.id).collect();
             let mut stored = self.store.activities_by_id(&ids).await?;
-            for activity in cached {
-                let is_current = stored.remove(&activity.id).is_some_and(|readable| {
-                    readable.is_none_or(|stored| is_same_sale(activity, stored))
-                });
+            for sale in cached {
+                let activity = &sale.activity;
+                let is_needed = match stored.remove(&activity.id) {
+                    None => false,
+                    // Its settings are unreadable now.
+                    Some(None) => !sale.is_finished(activity.closes_at, ActivityState::Open),
+                    Some(Some((stored, state))) => {
+                        !sale.is_finished(stored.closes_at, state) && is_same_sale(activity, stored)
+                    }
+                };
                 let has_lost_its_lock = activity.strategy == StrategyKind::DbAdvisory
                     && self.servers.check_advisory(activity.strategy).is_err();
-                if !is_current || has_lost_its_lock {
+                if !is_needed || has_lost_its_lock {
                     self.evict_sale(activity.id);
                 }
             }
@@ -99,9 +100,62 @@ impl App {
     }
 }
 
+impl OpenSale {
+    /// Counts a check, and returns whether the sale has ended, has no backlog, and has long been unused.
+    fn is_finished(&self, closes_at: Timestamp, state: ActivityState) -> bool {
+        let has_ended = state == ActivityState::Closed || closes_at <= Timestamp::now();
+        has_ended
+            && !self.backlog().is_some_and(|backlog| backlog.was_seen())
+            && self.idle_checks.fetch_add(1, Relaxed) >= IDLE_CHECKS_MAX
+    }
+}
+
 /// The name and the closing time can change during a sale, and are never taken from the cache.
 fn is_same_sale(cached: &Activity, mut stored: Activity) -> bool {
     stored.name.clone_from(&cached.name);
     stored.closes_at = cached.closes_at;
     stored.key_suffix == cached.key_suffix && json!(stored) == json!(cached)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::{Connector, Store};
+    use crate::strategy::Servers;
+
+    #[tokio::test]
+    async fn only_a_sale_that_has_ended_and_has_no_late_buyers_is_evicted() {
+        let directory = tempfile::tempdir().unwrap();
+        let url = format!("sqlite:{}/sale.db", directory.path().display());
+        let store = Store::open(Connector::new(&url).unwrap(), 2).await.unwrap();
+        let servers = Servers::for_unit_tests(store.connector(), None);
+        let app = App::new(store, servers, None);
+
+        let mut ids = Vec::new();
+        for (year, state) in [
+            (3000, ActivityState::Open),
+            (3000, ActivityState::Paused),
+            (3000, ActivityState::Closed),
+            (2001, ActivityState::Open),
+            (3000, ActivityState::Closed),
+        ] {
+            let activity: Activity = serde_json::from_value(json!({
+                "strategy": "db-conditional-update",
+                "skus": [{"sku": "tea", "stock": 1}],
+                "opens_at": "2000-01-01T00:00:00Z",
+                "closes_at": format!("{year}-01-01T00:00:00Z"),
+            }))
+            .unwrap();
+            app.store.create_activity(&activity).await.unwrap();
+            app.set_state(activity.id, state).await.unwrap();
+            ids.push(activity.id);
+        }
+
+        for _ in 0..=IDLE_CHECKS_MAX {
+            assert!(app.cached_sale(ids[4]).is_some());
+            app.evict_outdated_sales().await.unwrap();
+        }
+        let cached = Vec::from_iter(ids.iter().map(|id| app.cached_sale(*id).is_some()));
+        assert_eq!(cached, [true, true, false, false, true]);
+    }
 }

@@ -75,21 +75,7 @@ async fn the_invariant_holds_in_seeded_interleavings() {
     )
     .await
     .unwrap();
-    let servers = Servers {
-        replica_sets: Some(Arc::new(gate::ReplicaSets::new(&redis, None))),
-        redis: Some(redis),
-        locks: Default::default(),
-        rslock: None,
-        sink: None,
-        stream_master: None,
-        accepts_data_loss: false,
-        database: store.connector().clone(),
-        monitor: Default::default(),
-        instruments: Default::default(),
-        is_sqlite: true,
-        allow_control: false,
-        all_redis: Default::default(),
-    };
+    let servers = Servers::for_unit_tests(store.connector(), Some(redis));
 
     for seed in 0..12 {
         println!("seed {seed}");
