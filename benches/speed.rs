@@ -122,7 +122,7 @@ struct Options {
     #[arg(long, value_delimiter = ',', default_values = ["postgres", "mariadb"])]
     #[arg(value_parser = ["postgres", "mariadb", "mysql"])]
     databases: Vec<String>,
-    /// Number of rounds per measurement [default: 3 for flow, overload, ordinary, recipes and cold-start, 33 for console and baseline, otherwise 5]
+    /// Number of rounds per measurement [default: 3 for flow, overload, ordinary, recipes and cold-start, 33 for console, 9 for baseline, otherwise 5]
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Number of orders in the large database of `grow`
@@ -131,9 +131,8 @@ struct Options {
     /// The report.json whose map `java-map` runs
     #[arg(long)]
     report: Option<PathBuf>,
-    /// The absolute path of the binary that `baseline` compares with
-    #[arg(long)]
-    baseline: Option<String>,
+    #[command(flatten)]
+    baseline: baseline::BaselineOptions,
     /// Passed by `cargo bench` and ignored
     #[arg(long, hide = true)]
     bench: bool,
@@ -187,8 +186,7 @@ async fn main() -> Outcome<()> {
             Benchmark::ColdStart => recipes::cold_start(rounds(3)).await?,
             Benchmark::Adapter => adapter::adapter(rounds(5)).await?,
             Benchmark::Baseline => {
-                let other = options.baseline.as_deref().ok_or("give --baseline PATH")?;
-                baseline::baseline(&options.overload.binary, other, rounds(33)).await?
+                baseline::baseline(&options.baseline, &options.overload.binary, rounds(9)).await?
             }
             Benchmark::Backlog => backlog::backlog().await?,
         });

@@ -5,6 +5,7 @@ use std::fs::{read_dir, read_to_string};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use flashlock_service::domain::busy::BusyCause;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::strategy::StrategyKind;
 use serde_json::{Value, json};
@@ -203,6 +204,8 @@ fn every_option_strategy_and_problem_is_explained() {
             .filter(|option| *option != "--help"),
     );
     assert_names_all("docs/rest-api.md", Refusal::VARIANTS.iter().copied());
+    let causes = <BusyCause as strum::VariantArray>::VARIANTS.iter();
+    assert_names_all("docs/rest-api.md", causes.map(<&str>::from));
     let strategies: Vec<String> = StrategyKind::iter()
         .map(|strategy| strategy.to_string())
         .collect();

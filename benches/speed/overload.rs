@@ -46,6 +46,7 @@ enum Case {
     GateMysql,
     GateBatched,
     Lock,
+    LockBatched,
     UpdateMysql,
     RowLock,
     Tenfold,
@@ -55,7 +56,8 @@ enum Case {
 struct Sale {
     database: &'static ServerKind,
     strategy: &'static str,
-    batch_max: u32,
+    /// `None` leaves the binary its default.
+    batch_max: Option<u32>,
     units: u32,
     buyers: u32,
     duration: Duration,
@@ -108,7 +110,7 @@ impl Case {
         let gate = Sale {
             database: &POSTGRES,
             strategy: "redis-lua",
-            batch_max: 1,
+            batch_max: Some(1),
             units: 10_000,
             buyers: 50_000,
             duration: Duration::from_secs(10),
@@ -120,7 +122,7 @@ impl Case {
                 ..gate
             },
             Self::GateBatched => Sale {
-                batch_max: 64,
+                batch_max: None,
                 units: 20_000,
                 buyers: 100_000,
                 ..gate
@@ -129,6 +131,10 @@ impl Case {
                 strategy: "redis-set-nx",
                 units: 1_000,
                 ..gate
+            },
+            Self::LockBatched => Sale {
+                strategy: "redis-set-nx",
+                ..Self::GateBatched.sale()
             },
             Self::UpdateMysql => Sale {
                 database: &MYSQL,
@@ -225,7 +231,7 @@ impl Sale {
             latest_order,
             first_is_removed: None,
         };
-        let clients = if self.batch_max == 1 { 64 } else { 512 };
+        let clients = if self.batch_max == Some(1) { 64 } else { 512 };
         let closed_loop_per_s = deployment.closed_loop_per_s(&reference, clients).await?;
 
         let bypasses_before = deployment.bypasses().await?;

@@ -15,6 +15,7 @@ use clap::builder::{
 use clap::error::ErrorKind;
 use clap::{Parser, value_parser};
 use flashlock_analysis::plan::{NO_DESIGNS, Named, Plan, Profile, Servers, Vary};
+use flashlock_analysis::requirements::EXTRA_STATEMENTS_MAX;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::StrategyKind;
@@ -23,7 +24,6 @@ use flashlock_trial::definition::{Arrivals, Design, RunConditions, TargetOptions
 pub(crate) use self::profile::{QUICK_DESIGNS, choose_delay, retain_default_ordinary};
 use self::sourced::{Sourced, sourced};
 pub(crate) use self::validate::validate;
-use flashlock_analysis::requirements::EXTRA_STATEMENTS_MAX;
 
 /// The arguments that say what to compare, and how.
 #[derive(Parser)]
@@ -50,7 +50,7 @@ pub struct Arguments {
     /// Maximum number of purchases per critical section; 1 disables batching
     ///
     /// Async booking ignores it, so the quick profile runs that only with the largest size.
-    #[arg(long, value_delimiter = ',', value_parser = value_parser!(u16).range(1..=256))]
+    #[arg(long, value_delimiter = ',', value_parser = value_parser!(u16).range(1..=500))]
     #[arg(value_name = "N", default_value = "1,64")]
     batch_max: Vec<u16>,
     /// Servers to run on: temporary ones (lab), or those in FLASHLOCK_DATABASE_URL and related variables

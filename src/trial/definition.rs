@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub use self::conditions::{CROSS_ZONE_RTT_MS, FITTED_RTT_MS, RunConditions};
 pub use self::design::{Contention, Deduction, Design, Front};
 pub use self::parameter::Parameter;
-pub use self::subject::{Configuration, Listing, Subject, Transactions};
+pub use self::subject::{COMPARED_BATCH_MAX, Configuration, Listing, Subject, Transactions};
 pub use self::target::{Target, TargetOptions};
 pub use self::trial::{Complexity, Conditions, Trial};
 pub use self::variant::Variant;

@@ -153,7 +153,7 @@ async fn an_invalid_activity_is_rejected() {
         json!({"pay_window_s": i64::MAX}),
         json!({"units_per_user_max": 0}),
         json!({"batch_max": 0}),
-        json!({"batch_max": 257}),
+        json!({"batch_max": 501}),
         json!({"id": "7"}),
         json!({"limit": false}),
     ];

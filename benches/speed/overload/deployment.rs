@@ -156,7 +156,7 @@ impl CpuSeconds {
 }
 
 /// Returns the option with which a service reaches `url` through a delaying proxy.
-fn at_a_distance(server: &Node, url: &str) -> Outcome<Variable> {
+pub fn at_a_distance(server: &Node, url: &str) -> Outcome<Variable> {
     let proxy = Lab::of_process().address()?;
     let distance = Distance::default();
     distance.set_round_trip(ROUND_TRIP_MS);

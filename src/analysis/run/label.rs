@@ -2,8 +2,8 @@
 
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
-use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
-use flashlock_trial::definition::{Purpose, Subject, Workload};
+use flashlock_service::domain::activity::Booking;
+use flashlock_trial::definition::{COMPARED_BATCH_MAX, Purpose, Subject, Workload};
 
 use super::fault::Expectation;
 use super::row::Row;
@@ -73,9 +73,9 @@ impl Row {
         self.with_booking(label)
     }
 
-    /// Names the configuration, without its batch size if that is the service's default.
+    /// Names the configuration, without its batch size if that is the usual one.
     pub(crate) fn short_label(&self) -> Text {
-        if self.trial.batch_max() == DEFAULT_BATCH_MAX {
+        if self.trial.batch_max() == COMPARED_BATCH_MAX {
             self.with_booking(self.strategy_label())
         } else {
             self.configuration_label()

@@ -5,8 +5,8 @@ use std::path::Path;
 use flashlock_analysis::plan::{OwnSale, Plan, Servers};
 use flashlock_analysis::requirements::{COUNT_MAX, Requirements};
 use flashlock_lab::server::DatabaseKind;
-use flashlock_service::domain::activity::{DEFAULT_BATCH_MAX, Guard};
-use flashlock_trial::definition::{CROSS_ZONE_RTT_MS, Design, RunConditions};
+use flashlock_service::domain::activity::Guard;
+use flashlock_trial::definition::{COMPARED_BATCH_MAX, CROSS_ZONE_RTT_MS, Design, RunConditions};
 use flashlock_trial::spike::SALE_LIMIT;
 
 /// Makes `plan` run the sale that `file` describes.
@@ -56,7 +56,7 @@ fn configure(plan: &mut Plan, requirements: &Requirements, source: String) -> Re
     plan.batch_max = match requirements.batching {
         _ if requirements.is_ordinary() => vec![1],
         Some(false) => vec![1],
-        Some(true) | None => vec![DEFAULT_BATCH_MAX],
+        Some(true) | None => vec![COMPARED_BATCH_MAX],
     };
     if plan.strategies.is_empty() {
         plan.strategies = requirements.candidates();

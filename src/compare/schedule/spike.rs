@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use flashlock_analysis::plan::Profile;
-use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX};
+use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::{
-    Arrivals, CROSS_ZONE_RTT_MS, Front, Load, Parameter, Purpose, Trial, Workload,
+    Arrivals, COMPARED_BATCH_MAX, CROSS_ZONE_RTT_MS, Front, Load, Parameter, Purpose, Trial,
+    Workload,
 };
 use flashlock_trial::queueing::{ARRIVALS_S, Demand};
 
@@ -133,7 +134,7 @@ fn is_finalist(trial: &Trial) -> bool {
         None => {
             trial.subject.is_strategy()
                 && STRATEGIES.contains(&trial.strategy())
-                && trial.batch_max() == DEFAULT_BATCH_MAX
+                && trial.batch_max() == COMPARED_BATCH_MAX
                 && trial.booking() == Booking::Sync
                 && !trial.is_twin
         }

@@ -20,8 +20,8 @@ pub(crate) use super::order_state::Deduct;
 use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, StrategyKind};
 
-/// The batch size of an activity that does not set one.
-pub const DEFAULT_BATCH_MAX: u16 = 64;
+/// The batch size of an activity that does not set one. `make bench ARGS=baseline` compares sizes.
+const DEFAULT_BATCH_MAX: i64 = 500;
 
 /// The settings of a flash sale. Only its name, its times and its stock can change after creation.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
@@ -63,10 +63,9 @@ pub struct Activity {
     #[serde(default = "number::<10>")]
     #[schema(default = 10, minimum = 1, maximum = 100_000_000)]
     pub units_per_user_max: i64,
-    /// The maximum number of purchases in one critical section. Queued orders are booked in
-    /// larger batches.
-    #[serde(default = "number::<{ DEFAULT_BATCH_MAX as i64 }>")]
-    #[schema(default = 64, minimum = 1, maximum = 256)]
+    /// The maximum number of purchases in one critical section. A backlog is booked in batches of up to 500 regardless.
+    #[serde(default = "number::<DEFAULT_BATCH_MAX>")]
+    #[schema(default = 500, minimum = 1, maximum = 500)]
     pub batch_max: i64,
     #[serde(default)]
     pub booking: Booking,

@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Design, Variant};
 
+/// The batch size of a comparison's batched rows. It is below the service's default, but as large as the usual
+/// number of clients, and it keeps stored runs comparable.
+pub const COMPARED_BATCH_MAX: u16 = 64;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
     /// A strategy of flashlock's service.

@@ -16,6 +16,8 @@ const BATCHED_TRANSACTIONS: usize = 2;
 const UNBATCHED_TRANSACTIONS: usize = 16;
 /// However large the batches are, a longer queue is subject to admission.
 const SHORT_QUEUE_MAX: usize = 256;
+/// The processes of a sale share its `HOLDS_MAX` reservations, and a stall leaves their outcome unknown.
+const GATE_PERMITS_MAX: usize = 256;
 
 /// The SKUs whose locks a purchase needs. It is empty if one lock covers the whole sale.
 ///
@@ -75,10 +77,11 @@ impl Rules {
         (4 * self.batch_max).clamp(UNBATCHED_TRANSACTIONS, SHORT_QUEUE_MAX)
     }
 
-    /// Returns how many purchases may reserve units ahead of their batch: enough to fill the next one. The
+    /// Returns how many purchases may reserve units ahead of their batch, which also bounds its size. The
     /// others reserve nothing while they wait, and so can be refused without a trace.
     pub(super) fn gate_permits(&self) -> usize {
-        self.batch_max.max(UNBATCHED_TRANSACTIONS)
+        self.batch_max
+            .clamp(UNBATCHED_TRANSACTIONS, GATE_PERMITS_MAX)
     }
 
     /// Returns what a batch waits for before its transaction begins.

@@ -89,9 +89,9 @@ impl Activity {
             "must be 1 to 100,000,000",
         )?;
         require(
-            (1..=256).contains(batch_max),
+            (1..=500).contains(batch_max),
             "/batch_max",
-            "must be 1 to 256",
+            "must be 1 to 500",
         )?;
         require(
             buckets.is_none_or(|buckets| (2..=64).contains(&buckets)),
