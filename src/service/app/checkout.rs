@@ -8,7 +8,7 @@
 //! | Apply the SKUs' rate limits | `app/rate_limit.rs` | 429 |
 //! | Wait in the sale's queue | `app/queue/state.rs` | 429, 503 `busy` |
 //! | Reserve the units in Redis, if the sale has a gate | `app/checkout/reserve.rs` | 202 with async booking, 409, 503 |
-//! | Deduct, and write the order and its event, in a batch | `app/sale/writer.rs`, `strategy/` | 201, or an error from `app/refusal.rs` |
+//! | Deduct, and write the order and its event, in a batch | `app/sale/writer.rs`, `strategy/` | 201, or an error from `app/refusal.rs`. A purchase that its batch leaves out is deduplicated again |
 
 mod reserve;
 #[cfg(test)]
@@ -35,7 +35,7 @@ use crate::domain::order::{NewOrder, Order, Verdict};
 use crate::domain::outcome::Outcome;
 use crate::request_log::in_current_request;
 
-/// How often a purchase is attempted while its write fails with a conflict.
+/// How many batches may leave a purchase out, although the stock covers it and nobody else buys.
 pub(super) const ATTEMPTS_MAX: u32 = 5;
 /// After this time the buyer receives `outcome-unknown`, while a transaction that has begun continues.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -113,7 +113,7 @@ impl Checkout {
         Ok(None)
     }
 
-    /// Competes for the stock. An overloaded sale still gives a winner who repeats a purchase the order.
+    /// Competes for the stock. Even under overload, a replay receives its original order.
     async fn compete(
         self: &Arc<Self>,
         order: &Arc<NewOrder>,
@@ -256,8 +256,8 @@ impl Checkout {
             if let Some(original) = checked? {
                 return Ok(Outcome::Replayed(original));
             }
-            // A batch that asks for all of the last units loses to every smaller one. Its response is
-            // near while others sell, so only the deadline limits those attempts.
+            // A batch that asks for all of the last units loses to every smaller one. While others buy,
+            // the sell-out is near, so only the deadline limits those attempts.
             if units_left() >= before {
                 attempts += 1;
             }

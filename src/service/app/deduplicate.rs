@@ -113,8 +113,8 @@ impl Precheck {
     /// Returns whether the purchase is likely to succeed, so that a pre-check would be wasted.
     ///
     /// While the pool is busy, even an old read is enough for sync booking, which checks everything again.
-    /// Otherwise, each of many sales would wait for the pool twice per batch. Only the pre-check refuses an id
-    /// that the database cannot store before Redis could accept it.
+    /// Otherwise, each of many sales would wait for the pool twice per batch. A user id that the database may
+    /// be unable to store is always checked, because async booking would accept it.
     pub(crate) fn can_skip(&self, order: &NewOrder) -> bool {
         let Reader {
             database,

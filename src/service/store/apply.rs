@@ -16,7 +16,7 @@ impl Session<'_> {
     ///
     /// A booking is one request that commits by itself, so it holds no row lock across a round trip,
     /// and a process that pauses during it blocks nobody in the database. Behind PgBouncer, `COMMIT`
-    /// is a separate request.
+    /// is a separate request. On SQLite and on multi-writer clusters, so is each statement.
     pub async fn apply(
         &self,
         activity: &Activity,

@@ -28,11 +28,11 @@ use crate::domain::strategy::Family;
 
 /// The concurrent purchases for each unit of the sale's total stock.
 const PURCHASES_PER_UNIT: u64 = 2;
-/// The following are shares of the longest wait. From this one, retries are spread over the coming seconds.
+/// Retries are spread out once the oldest purchase has used this share of the longest wait.
 const OVERLOADED_SHARE: f64 = 0.05;
-/// From this one, the queue is full. The rest of the wait is for the purchases that have joined already.
+/// The queue is full at this share of the longest wait. The rest is for the purchases that have joined already.
 const FULL_SHARE: f64 = 1.0 / 3.0;
-/// In a lasting overload, the wait settles at this one.
+/// In a lasting overload, the wait settles at this share of the longest one.
 const TARGET_SHARE: f64 = 2.0 / 3.0;
 
 /// Identifies a purchase, and orders it by its arrival.
