@@ -136,8 +136,12 @@ async fn drop_renewal(testbed: &FaultTestbed) -> Result<(), LabError> {
     // While the victim is held at its write, any request that names its lock is a renewal. With
     // several servers, the renewal has to fail on a majority.
     let majority = testbed.lock_taps.len() / 2 + 1;
+    let lock_name: &[&str] = match testbed.zookeeper {
+        Some(_) => &["/lk-"],
+        None => &["flashlock:lock:"],
+    };
     join_all(testbed.lock_taps.iter().take(majority).map(async |proxy| {
-        proxy.keep(Point::Request(&["flashlock:lock:"])).await;
+        proxy.keep(Point::Request(lock_name)).await;
         proxy.cut();
     }))
     .await;
