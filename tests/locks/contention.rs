@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flashlock::lock::{LockName, LockOptions};
+use flashlock_lab::Node;
 use flashlock_lab::process::Process;
+use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +22,7 @@ const OPTIONS: LockOptions = LockOptions {
     hold_max: Duration::from_secs(60),
 };
 const FAULTS_FOR: Duration = Duration::from_secs(8);
+const REJOIN_MAX: Duration = Duration::from_secs(60);
 
 /// One interval during which a process held the lock. Times are in nanoseconds.
 #[derive(Debug, Clone, Copy)]
@@ -168,6 +171,19 @@ pub(crate) async fn fair(bed: Testbed) {
     );
 }
 
+/// Restarts a server that was killed. A member of ZooKeeper occasionally does not rejoin its ensemble. All members are
+/// restarted then, which is one more fault for the lock to survive.
+async fn restart(bed: &Testbed, node: &Node) {
+    match timeout(REJOIN_MAX, node.restart()).await {
+        Ok(restarted) => restarted.unwrap(),
+        Err(_elapsed) => {
+            println!("{} has not rejoined:\n{}", node.ip, node.log());
+            let restarts = bed.servers.nodes.iter().map(Node::restart);
+            try_join_all(restarts).await.unwrap();
+        }
+    }
+}
+
 /// Mutual exclusion holds while randomly chosen servers and workers are killed or paused.
 pub(crate) async fn mutual_exclusion_holds_under_faults(bed: Testbed) {
     let hold_log = bed.servers.file("faults");
@@ -182,7 +198,7 @@ pub(crate) async fn mutual_exclusion_holds_under_faults(bed: Testbed) {
     for node in &bed.servers.nodes {
         pause(100, 300).await;
         node.process.kill();
-        node.restart().await.unwrap();
+        restart(&bed, node).await;
         faults[0] += 1;
     }
     while left() > rest {
@@ -196,7 +212,7 @@ pub(crate) async fn mutual_exclusion_holds_under_faults(bed: Testbed) {
                 let node = &nodes[rand::random_range(0..nodes.len())];
                 node.process.kill();
                 pause(0, 1000).await;
-                node.restart().await.unwrap();
+                restart(&bed, node).await;
             }
             1 => {
                 let node = &nodes[rand::random_range(0..nodes.len())];
