@@ -16,6 +16,7 @@ local WAITING, DELIVERED = 'waiting:', 'delivered:'
 local FAILURES = 'failures:'
 -- An entry is {id, {'purchase', purchase id, 'hold', reservation}}.
 local ID, FIELDS, PURCHASE, HOLD = 1, 2, 2, 4
+local DAY_MS = 86400000
 local call = redis.call
 local operations = {}
 
@@ -132,11 +133,32 @@ function operations.oldest(count)
   return {encode(call('XRANGE', STREAM, '-', '+', 'COUNT', count)), call('TIME')}
 end
 
--- Stores the closing time, unless that would recreate the state of a settled activity.
+-- Stores the closing time, unless that would recreate the state of a settled activity, or open a
+-- sealed queue.
 function operations.close_at(time_ms)
+  if call('HEXISTS', STATE, 'sealed') == 1 then return end
   if call('EXISTS', COUNTS) == 1 and call('HGET', STATE, 'closes_at') ~= time_ms then
     call('HSET', STATE, 'closes_at', time_ms)
   end
+end
+
+-- Admits nothing from now on, even if a paused process restores the counts. Returns the backlog.
+function operations.seal()
+  call('HSET', STATE, 'sealed', 1, 'closes_at', 0)
+  call('UNLINK', COUNTS)
+  return call('XLEN', STREAM)
+end
+
+-- Deletes the queue, and returns its backlog. A seal stays for a day.
+function operations.discard()
+  local has_queue = call('EXISTS', STATE, STREAM) > 0
+  local depth = call('XLEN', STREAM)
+  call('UNLINK', INDEX, STREAM, STATE)
+  if has_queue then
+    operations.seal()
+    call('PEXPIRE', STATE, DAY_MS)
+  end
+  return depth
 end
 
 -- Deletes the counts and the queue if the queue is empty, and returns whether it did.

@@ -12,8 +12,9 @@ use sqlx::{AnyPool, AssertSqlSafe, Row};
 use uuid::Uuid;
 
 /// The tables that a sale writes, each with the column that starts with the activity's id.
-const SALE_TABLES: [(&str, &str); 11] = [
+const SALE_TABLES: [(&str, &str); 12] = [
     ("activity_change", "activity_id"),
+    ("activity_period", "activity_id"),
     ("activity_result", "activity_id"),
     ("activity_sku", "activity_id"),
     ("correction", "activity_id"),

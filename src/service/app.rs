@@ -2,7 +2,7 @@
 //!
 //! A purchase enters at `purchase`, and `checkout` takes it through `rate_limit`, `deduplicate`, its sale's `queue`
 //! and `reserve`. The later stages of a sale are `deduct` (for async booking), `outbox`, `payments`, `restock` and
-//! `reconcile`. `results` reports how a sale has performed.
+//! `reconcile`. `settings` changes a sale's strategy, and `results` reports how it has performed.
 
 mod batch;
 mod checkout;
@@ -12,6 +12,7 @@ mod durability;
 mod jobs;
 mod options;
 mod outbox;
+mod outdated;
 mod payments;
 mod purchase;
 mod queue;
@@ -19,14 +20,16 @@ mod rate_limit;
 mod reads;
 mod reconcile;
 mod refusal;
+mod rehearsal;
 mod reserve;
 mod restock;
 mod results;
 mod sale;
+mod settings;
 mod stalls;
 mod timer;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
@@ -40,6 +43,7 @@ pub(crate) use reconcile::oversell::Oversold;
 pub(crate) use restock::change::ChangeRequest;
 pub(crate) use results::report::Performance;
 use sale::OpenSale;
+pub(crate) use settings::SettingsRequest;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
@@ -47,11 +51,15 @@ use crate::domain::activity::{Activity, ActivityState, Booking, UserId};
 use crate::domain::error::Refusal;
 use crate::domain::order::{Order, OrderId, OrderState};
 use crate::gate;
-use crate::store::{Payment, PaymentOutcome, Store};
-use crate::strategy::{Servers, check_control};
+use crate::store::{Payment, PaymentOutcome, Store, StoreError};
+use crate::strategy::Servers;
 
 /// The service is not ready when the database has not responded for this long.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The end of the alarms about a server that a sale can do without.
+const CHANGE_STRATEGY: &str = "change the activity's strategy in the console, or send \
+    PATCH /v1/activities/{id} with {\"strategy\": \"db-conditional-update\"}";
 
 /// The operations of the service, independent of HTTP.
 #[derive(Debug)]
@@ -78,6 +86,8 @@ pub struct App {
     risk_alarms: Mutex<BTreeMap<Uuid, String>>,
     sales_with_lost_orders: Mutex<Vec<Uuid>>,
     unservable: sale::Unservable,
+    /// The rehearsals among the activities that the jobs maintain.
+    watched_rehearsals: Mutex<HashSet<Uuid>>,
     failed_expiries: Mutex<BTreeMap<Uuid, restock::close::FailedExpiry>>,
     audits: Mutex<HashMap<Uuid, reconcile::AuditState>>,
     oversell_sums: reconcile::oversell::Sums,
@@ -113,6 +123,7 @@ impl App {
             risk_alarms: Mutex::default(),
             sales_with_lost_orders: Mutex::default(),
             unservable: sale::Unservable::default(),
+            watched_rehearsals: Mutex::default(),
             failed_expiries: Mutex::default(),
             audits: Mutex::default(),
             oversell_sums: reconcile::oversell::Sums::default(),
@@ -137,19 +148,7 @@ impl App {
     /// Validates and stores a new activity, and returns it with its defaults filled in.
     pub async fn create_activity(&self, activity: Activity) -> Result<Activity, Refusal> {
         let activity = activity.complete()?;
-        if activity.is_control() {
-            check_control(&self.servers)?;
-        }
-        activity.strategy.open(&self.servers)?;
-        if let Some(gate) = activity.gate_strategy() {
-            self.servers.redis(gate)?;
-        }
-        if activity.effective_rate_limits().shared && self.servers.redis.is_none() {
-            return Err(Refusal::invalid_field(
-                "/rate_limits/shared",
-                "rate_limits.shared needs the option --redis-url of flashlock serve",
-            ));
-        }
+        self.check_configured(&activity)?;
         self.check_durable(&activity).await?;
         self.store.create_activity(&activity).await?;
         self.evict_sale(activity.id);
@@ -231,13 +230,21 @@ impl App {
         if order.status == OrderState::Accepted {
             return Err(self.why_unbooked(id).await.into());
         }
+        let mut has_reloaded = false;
         // A process that cannot run an activity's strategy still takes payments that move no stock.
-        if order.status == OrderState::PendingPayment
+        while order.status == OrderState::PendingPayment
             && let Ok(sale) = self.sale(id.activity).await
             && let Some(deductions) = &sale.deductions
         {
-            let paid = self.payments.pay_and_deduct(deductions, order, payment);
-            return Ok(paid.await?);
+            let paid = self
+                .payments
+                .pay_and_deduct(deductions, order.clone(), payment);
+            match paid.await {
+                Err(StoreError::Conflict) if sale.is_outdated() && !has_reloaded => {
+                    has_reloaded = true
+                }
+                paid => return Ok(paid?),
+            }
         }
         Ok(self.payments.pay(id, payment).await?)
     }
@@ -281,6 +288,7 @@ impl App {
             self.stuck_order_alarms(),
             self.durability_alarms(),
             self.unservable_alarms(),
+            self.lock_server_alarms(),
         ]
         .concat();
         for (activity, alarm) in others.into_iter().chain(stalls) {
@@ -289,6 +297,7 @@ impl App {
                 .and_modify(|earlier| *earlier = format!("{earlier}; {alarm}"))
                 .or_insert(alarm);
         }
+        alarms.retain(|activity, _| !self.is_rehearsal(*activity));
         alarms
     }
 }

@@ -110,6 +110,7 @@ pub(crate) enum Admission {
 pub struct Gate {
     pub activity: Uuid,
     pub redis: Redis,
+    key_suffix: String,
     /// The start of each of the activity's keys.
     prefix: String,
     /// The key of the counts. `SKU` maps to its unreserved units, and `SKU#` to a version that
@@ -131,6 +132,7 @@ impl Gate {
         Self {
             activity,
             redis,
+            key_suffix: key_suffix.to_string(),
             left: format!("{prefix}:left"),
             holds: format!("{prefix}:holds"),
             buyers: format!("{prefix}:buyers"),

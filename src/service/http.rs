@@ -7,6 +7,7 @@
 mod access;
 mod activity;
 mod base_path;
+mod change;
 mod dead_letter;
 mod extract;
 mod health;
@@ -117,7 +118,7 @@ pub(crate) fn monitoring_router(app: Arc<App>, monitoring: MonitoringAccess) -> 
 fn operator_routes() -> Routes {
     Routes::default()
         .routes(routes!(activity::create))
-        .routes(routes!(activity::change))
+        .routes(routes!(change::change))
         .routes(routes!(activity::pause))
         .routes(routes!(activity::resume))
         .routes(routes!(activity::close))

@@ -18,6 +18,9 @@ pub(crate) use self::recorder::{
 };
 pub(crate) use self::timeline::Timeline;
 
+/// The measurements of a sale by the number of their period, which is unknown until the sale has been loaded.
+pub(crate) type Tallies = BTreeMap<Option<i64>, Tally>;
+
 /// Measurements of one sale. This is also their stored form.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -76,6 +79,13 @@ impl Tally {
         self.batch_size.merge(batch_size);
         self.conflicts += conflicts;
         self.rejected_writes += rejected_writes;
+    }
+
+    pub(crate) fn without_timeline(&self) -> Self {
+        Self {
+            refusals: Timeline::default(),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn add_responses(&mut self, outcome: Cow<'static, str>, added: Responses) {

@@ -140,6 +140,22 @@ impl Database {
         sale
     }
 
+    /// Creates a sale in which every twentieth order is paid.
+    async fn sale_with_few_paid_orders(&self) -> String {
+        let sale = self.create_sale("db-conditional-update").await;
+        let orders = "orders (id, activity_id, user_id, state, cart, created_at)";
+        self.insert(orders, ROWS, |n| {
+            let state = if n.is_multiple_of(20) {
+                "PAID"
+            } else {
+                "PENDING_PAYMENT"
+            };
+            format!("{}, '{sale}', 'p{n}', '{state}', {CART}, {n}", id(&sale, n))
+        })
+        .await;
+        sale
+    }
+
     async fn fill_lists(&self) -> Vec<List> {
         let on_order = self.sale_with_closed_orders("db-conditional-update").await;
         let on_payment = self
@@ -183,7 +199,16 @@ impl Database {
         })
         .await;
 
+        let few_paid = self.sale_with_few_paid_orders().await;
         [
+            (
+                format!("/v1/activities/{few_paid}/orders?status=PAID&"),
+                ROWS / 20,
+            ),
+            (
+                format!("/v1/activities/{on_order}/orders?status=CLOSED&"),
+                ROWS,
+            ),
             (
                 format!("/v1/activities/{on_order}/orders?"),
                 ROWS + TOMBSTONES,

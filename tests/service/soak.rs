@@ -1,5 +1,5 @@
-//! Sells with every strategy while processes are killed, paused and partitioned, then checks the
-//! invariants.
+//! Sells with every strategy while processes are killed, paused and partitioned, and one sale keeps changing its
+//! strategy. Then checks the invariants.
 
 mod replenished;
 
@@ -25,6 +25,8 @@ use super::shop::{Answer, Shop, designs, eventually};
 
 const BUYERS: usize = 24;
 const STOCK: i64 = 6;
+/// The first design of the last sale, which changes it. Like some of the later ones, it has a gate.
+const CHANGING: &str = "db-unique-insert+gate";
 /// The jobs that run at least once a second.
 const JOBS: [&str; 5] = [
     "booking",
@@ -96,6 +98,10 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
             json!({"pay_window_s": 3, "units_per_user_max": 1000, "booking": "async"}),
         )
     }));
+    let sales = sales.chain([(
+        CHANGING,
+        json!({"pay_window_s": 3, "units_per_user_max": 1000}),
+    )]);
     let sales = &join_all(sales.map(async |(strategy, mut terms)| {
         terms["opens_at"] = json!("2999-01-01T00:00:00Z");
         let activity = shop
@@ -186,7 +192,24 @@ async fn soak(redis: &'static ServerKind, strategies: impl Iterator<Item = &'sta
             sleep(Duration::from_secs(1)).await;
         }
     };
-    let (confirmed, (), (), ()) = futures::join!(buyers, faults, watch, replenished.run(is_over));
+    let changes = async {
+        let (_, activity) = sales.last().expect("a sale");
+        let mut random = StdRng::seed_from_u64(seed);
+        let strategies = Vec::from_iter(super::shop::strategies("postgres"));
+        for key in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+            let strategy = strategies[random.random_range(0..strategies.len())];
+            let changed = patch(
+                shop,
+                activity,
+                &format!("change{key}"),
+                &json!({"strategy": strategy}),
+            )
+            .await;
+            assert_eq!(changed.body["strategy"], strategy, "{changed:?}");
+            sleep(Duration::from_millis(random.random_range(100..1000))).await;
+        }
+    };
+    let (confirmed, ..) = futures::join!(buyers, faults, watch, changes, replenished.run(is_over));
 
     let confirmed: BTreeMap<_, _> = confirmed.into_iter().flatten().collect();
     println!(

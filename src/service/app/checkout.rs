@@ -70,8 +70,10 @@ impl Checkout {
         order: &Arc<NewOrder>,
         arrived: Instant,
     ) -> Result<Outcome, Refusal> {
-        self.check_cart(order)?;
         let deadline = self.queue.deadline(arrived);
+        if let Err(invalid) = self.check_cart(order) {
+            return Err(Box::pin(self.confirm_invalid(order, deadline, invalid)).await);
+        }
         if let Some(original) = read_by(deadline, self.limit_and_deduplicate(order)).await? {
             return Ok(Outcome::Replayed(original));
         }
@@ -81,12 +83,15 @@ impl Checkout {
 
     pub(crate) fn check_cart(&self, order: &NewOrder) -> Result<(), Refusal> {
         for line in &order.lines {
-            if !self.activity.skus.iter().any(|stock| stock.sku == line.sku) {
-                return Err(Refusal::invalid_field(
-                    "/lines",
-                    format!("lines: this activity does not sell {}", line.sku),
-                ));
-            }
+            let why = match self.activity.sku(&line.sku).map(|it| it.units_per_user_max) {
+                None => format!("this activity does not sell {}", line.sku),
+                Some(Some(max)) if line.quantity > max => format!(
+                    "the quantity of {} must not exceed its units_per_user_max ({max})",
+                    line.sku
+                ),
+                Some(_) => continue,
+            };
+            return Err(Refusal::invalid_field("/lines", format!("lines: {why}")));
         }
 
         let max = self.activity.units_per_user_max;
@@ -97,6 +102,23 @@ impl Checkout {
             ));
         }
         Ok(())
+    }
+
+    /// Until the opening, products and their limits can change, so only current settings may refuse a cart.
+    async fn confirm_invalid(
+        &self,
+        order: &Arc<NewOrder>,
+        deadline: Instant,
+        invalid: Refusal,
+    ) -> Refusal {
+        if self.precheck.has_seen_opening() {
+            return invalid;
+        }
+        let changed = BusyCause::ActivityChanged;
+        match read_by(deadline, self.precheck.check(order)).await {
+            Err(Refusal::Busy { cause }) if cause == changed => changed.into(),
+            Ok(_) | Err(_) => invalid,
+        }
     }
 
     /// Applies the rate limits and the pre-check. Returns the original order for a replay.

@@ -9,7 +9,6 @@ mod last_read;
 mod replays;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use buyer_index::BuyerIndex;
@@ -21,10 +20,11 @@ use tokio::sync::Mutex;
 use uuid::Uuid;
 
 use super::batch::Batcher;
+use super::outdated::Outdated;
 use super::reserve::backlog::Backlog;
 use super::reserve::{Reserver, Settlement};
 use super::timer::Timer;
-use crate::domain::activity::{Activity, Sku};
+use crate::domain::activity::{Activity, Period, Sku};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{NewOrder, Order};
@@ -57,7 +57,8 @@ struct Finding {
 struct Reader {
     activity: Uuid,
     opens_at: Timestamp,
-    is_outdated: AtomicBool,
+    period: Period,
+    outdated: Outdated,
     database: Arc<dyn Database>,
     gate: Option<Arc<dyn Reserver>>,
     backlog: Option<Arc<Backlog>>,
@@ -72,12 +73,14 @@ impl Precheck {
         database: Arc<dyn Database>,
         gate: Option<Arc<dyn Reserver>>,
         backlog: Option<Arc<Backlog>>,
+        outdated: Outdated,
     ) -> Self {
         let skip = Timer::expired();
         let reader = Arc::new(Reader {
             activity: activity.id,
             opens_at: activity.opens_at,
-            is_outdated: AtomicBool::new(false),
+            period: activity.period,
+            outdated,
             database,
             gate,
             backlog,
@@ -104,26 +107,30 @@ impl Precheck {
         }
     }
 
-    /// Returns whether the stored activity has another opening time than the one that was loaded.
-    /// It may then be a new activity with the same id, so every check fails with `Busy`.
-    pub(crate) fn is_outdated(&self) -> bool {
-        self.reader.is_outdated.load(Ordering::Relaxed)
+    /// Returns whether a read has found the loaded settings to be those with which the activity has opened.
+    pub(crate) fn has_seen_opening(&self) -> bool {
+        self.last_read().get().is_some_and(|it| it.has_opened())
     }
 
     /// Returns whether the purchase is likely to succeed, so that a pre-check would be wasted.
     ///
     /// While the pool is busy, even an old read is enough for sync booking, which checks everything again.
     /// Otherwise, each of many sales would wait for the pool twice per batch. A user id that the database may
-    /// be unable to store is always checked, because async booking would accept it.
+    /// be unable to store is always checked, because async booking would accept it. So is every purchase at a
+    /// gate that does not know the buyers of earlier periods.
     pub(crate) fn can_skip(&self, order: &NewOrder) -> bool {
         let Reader {
             database,
+            gate,
             backlog,
             last_read,
+            period,
             ..
         } = &*self.reader;
-        let spares_the_pool =
-            || backlog.is_none() && database.permits().are_taken() && !self.is_outdated();
+        if gate.is_some() && period.began_at.is_some() {
+            return false;
+        }
+        let spares_the_pool = || backlog.is_none() && database.permits().are_taken();
         (self.skip.is_pending() || spares_the_pool())
             && last_read.get().is_some_and(|stock| !stock.rules_out(order))
             && database.can_encode(order.user.as_ref())
@@ -167,6 +174,9 @@ impl Precheck {
     }
 
     async fn find(&self, order: &Arc<NewOrder>) -> Result<Finding, Refusal> {
+        if self.reader.outdated.is_set() {
+            return Err(BusyCause::ActivityChanged.into());
+        }
         let mut finding = self.reads.submit(Arc::clone(order)).await?;
         if finding.result.is_err() {
             self.skip.set(Duration::ZERO);
@@ -203,8 +213,9 @@ impl Reader {
         };
         let lane = Lane::Batch(&permit);
         let stock = self.database.stock_in(lane, self.activity).await?;
-        if stock.opens_at != self.opens_at {
-            self.is_outdated.store(true, Ordering::Relaxed);
+        // With another opening time, it may even be a new activity with the same id.
+        if stock.period != self.period.number || stock.opens_at != self.opens_at {
+            self.outdated.set();
             let finding = || Finding {
                 result: Err(BusyCause::ActivityChanged.into()),
                 was_reserved: None,

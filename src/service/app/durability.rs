@@ -37,6 +37,11 @@ impl App {
         if !risks.is_empty() {
             return Err(Refusal::invalid(refusal(&risks)));
         }
+        self.check_durable_queue(activity).await
+    }
+
+    /// Fails if the activity has a queue, which its Redis may lose.
+    pub(super) async fn check_durable_queue(&self, activity: &Activity) -> Result<(), Refusal> {
         if activity.booking == Booking::Async {
             let master = self.servers.replica_set(gate::shard(activity.id))?;
             let risks = self.redis_risks(&master).await;
@@ -94,6 +99,7 @@ impl App {
             let shortfall = master.shortfall();
             alarms.extend(shortfall.map(|it| (activity, format!("purchases receive 503: {it}"))));
         }
+        alarms.retain(|(activity, _)| !self.is_rehearsal(*activity));
         alarms
     }
 

@@ -77,7 +77,7 @@ const DELIVERY: Job = Job {
     step: |app| app.send_events().boxed(),
 };
 
-const MAINTENANCE: [Job; 5] = [
+const MAINTENANCE: [Job; 8] = [
     Job {
         name: close::JOB,
         interval: Duration::from_secs(1),
@@ -97,6 +97,21 @@ const MAINTENANCE: [Job; 5] = [
         name: "outbox metrics",
         interval: Duration::from_secs(10),
         step: |app| app.count_events().boxed(),
+    },
+    Job {
+        name: "gate cleanup",
+        interval: Duration::from_secs(10),
+        step: |app| app.delete_expired_gates().boxed(),
+    },
+    Job {
+        name: "rehearsed events",
+        interval: Duration::from_secs(10),
+        step: |app| app.store.delete_rehearsed_events().err_into().boxed(),
+    },
+    Job {
+        name: "rehearsed orders",
+        interval: Duration::from_mins(10),
+        step: |app| app.purge_rehearsals().boxed(),
     },
     Job {
         name: RETENTION,
@@ -148,7 +163,8 @@ impl Job {
 impl App {
     /// Returns the name of each job, and whether it has work but makes no progress in this process.
     pub(crate) fn job_states(&self) -> Vec<(&'static str, bool)> {
-        let stalls = self.stalls.current();
+        let mut stalls = self.stalls.current();
+        stalls.retain(|stall| !self.is_rehearsal(stall.activity));
         let jobs = MONITORING.iter().chain([&DELIVERY]).chain(&MAINTENANCE);
         let is_stalled = |job: &Job| stalls.iter().any(|stall| stall.job == job.name);
         jobs.map(|job| (job.name, is_stalled(job))).collect()

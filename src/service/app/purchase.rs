@@ -17,6 +17,9 @@ use crate::domain::order::{NewOrder, OrderState};
 use crate::domain::outcome::{Outcome, PurchaseOutcome};
 use crate::strategy::check_control;
 
+/// How many changes of its activity one purchase follows.
+const RELOADS_MAX: u32 = 8;
+
 /// Counts a purchase when it is dropped, so that one whose caller has gone is counted too.
 struct Counter<'a> {
     app: &'a App,
@@ -61,14 +64,19 @@ impl App {
         loaded: &mut Option<Arc<OpenSale>>,
     ) -> Result<Outcome, Refusal> {
         let id = order.id.activity;
-        let mut has_reloaded = false;
+        let mut reloads = 0;
+        let mut is_in_doubt = false;
         loop {
             let sale = &*loaded.insert(match self.cached_sale(id) {
                 Some(sale) => sale,
-                None => Box::pin(self.load_in_time(id, arrived)).await?,
+                None => match Box::pin(self.load_in_time(id, arrived)).await {
+                    Err(_) if is_in_doubt => return Err(Refusal::OutcomeUnknown),
+                    sale => sale?,
+                },
             });
             if sale.activity.is_control() {
-                check_control(&self.servers).map_err(|cause| self.unservable.report(id, &cause))?;
+                check_control(&self.servers)
+                    .map_err(|cause| self.unservable.report(&sale.activity, &cause))?;
             }
             let result = match &sale.substitute {
                 None => sale.checkout.buy(order, arrived).await,
@@ -76,13 +84,16 @@ impl App {
             };
 
             match &result {
-                Err(Refusal::Busy { .. }) if sale.is_outdated() && !has_reloaded => {
-                    // A concurrent purchase may have loaded it again already.
-                    if self.cached_sale(id).is_some_and(|it| it.is_outdated()) {
-                        self.evict_sale(id);
+                Err(refusal) if !refusal.is_final() => {
+                    is_in_doubt |= matches!(refusal, Refusal::OutcomeUnknown);
+                    // The purchase starts again under the new settings, and keeps its deadline.
+                    if sale.is_outdated() && reloads < RELOADS_MAX {
+                        reloads += 1;
+                        continue;
                     }
-                    has_reloaded = true;
-                    continue;
+                    if is_in_doubt {
+                        return Err(Refusal::OutcomeUnknown);
+                    }
                 }
                 // The request that committed this order may have lost its response, and so not confirmed it.
                 Ok(Outcome::Replayed(original))

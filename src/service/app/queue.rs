@@ -71,6 +71,10 @@ struct Waiter {
 
 /// The end of a wait in the queue.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost every order an allocation"
+)]
 pub(super) enum Reply {
     Admitted,
     /// The last read of the stock says that the purchase has lost. That read may be stale.

@@ -2,6 +2,7 @@
 
 use redis::RedisError;
 
+use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::gate::GateError;
 use crate::store::{Outage, Rejection, StoreError};
@@ -34,6 +35,7 @@ impl From<Rejection> for Refusal {
             Rejection::NotOpen { opens_at } => Self::ActivityNotOpen { opens_at },
             Rejection::Paused => Self::ActivityPaused,
             Rejection::Ended { closes_at } => Self::ActivityEnded { closes_at },
+            Rejection::Changed => BusyCause::ActivityChanged.into(),
             Rejection::Invalid { field, why } => Self::InvalidRequest {
                 why,
                 pointer: field.map(|field| format!("/{field}")),

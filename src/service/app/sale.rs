@@ -5,7 +5,7 @@ mod unservable;
 mod writer;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU8;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 pub(super) use self::unservable::Unservable;
@@ -14,6 +14,7 @@ use super::App;
 use super::checkout::{Checkout, Path};
 use super::deduplicate::{Database, Precheck};
 use super::options::QueueOptions;
+use super::outdated::Outdated;
 use super::payments::Deductions;
 use super::queue::Queue;
 use super::rate_limit::RateLimiter;
@@ -52,10 +53,9 @@ pub(super) struct OpenSale {
 }
 
 impl OpenSale {
-    pub(crate) fn new(activity: Activity, app: &App) -> Result<Self, Refusal> {
+    pub(crate) fn new(activity: Arc<Activity>, app: &App) -> Result<Self, Refusal> {
         let App { store, servers, .. } = app;
-        let activity = Arc::new(activity);
-        let recorder = app.recorders.of(activity.id);
+        let recorder = app.recorders.of(&activity);
         let gate_client = open_gate(&activity, store, servers, app.queue_options, &recorder)?;
         let writer = Arc::new(StockWriter {
             activity: Arc::clone(&activity),
@@ -63,6 +63,8 @@ impl OpenSale {
             strategy: activity.strategy.open(servers)?,
             gate: gate_client.as_ref().map(|client| client.gate.clone()),
             recorder,
+            outdated: Outdated::default(),
+            lacks_lock: AtomicBool::new(false),
         });
         let deductions =
             (activity.deduct == Deduct::OnPayment).then(|| Arc::clone(&writer).start_deducting());
@@ -83,9 +85,18 @@ impl OpenSale {
         })
     }
 
-    /// Returns whether a purchase has found that the sale has to be loaded again.
+    /// Returns whether the settings are known to have changed, so that the sale has to be loaded again.
     pub(crate) fn is_outdated(&self) -> bool {
-        self.checkout.precheck.is_outdated()
+        self.writer.outdated.is_set()
+    }
+
+    pub(crate) fn mark_outdated(&self) {
+        self.writer.outdated.set();
+    }
+
+    /// Returns whether the last critical section has not received its lock.
+    pub(crate) fn lacks_lock(&self) -> bool {
+        self.writer.lacks_lock.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_response(&self, outcome: PurchaseOutcome, latency: Duration) {
@@ -99,7 +110,7 @@ impl OpenSale {
     }
 
     /// Runs the critical section. Not cancel safe: dropping the future during COMMIT would release
-    /// the lock too early.
+    /// the lock too early. After a `Conflict`, the caller must get the sale again, because it may be outdated.
     pub(crate) async fn apply(&self, change: &Change<'_>) -> Applied {
         self.writer.apply(change).await
     }
@@ -128,7 +139,13 @@ fn open_checkout(app: &App, writer: &Arc<StockWriter>, gate: Option<Arc<GateClie
     let database: Arc<dyn Database> = Arc::new(app.store.clone());
     let backlog = gate.as_ref().and_then(|gate| gate.backlog.clone());
     let reserver = gate.clone().map(|gate| gate as Arc<dyn Reserver>);
-    let precheck = Precheck::new(activity, Arc::clone(&database), reserver, backlog.clone());
+    let precheck = Precheck::new(
+        activity,
+        Arc::clone(&database),
+        reserver,
+        backlog.clone(),
+        writer.outdated.clone(),
+    );
     let queue = Queue::new(
         activity,
         app.queue_options.queue_wait(),

@@ -19,9 +19,10 @@ use super::writes::check_free_space;
 use crate::store::{Connector, Dialect, Layout, Migrator, MultiWriter, Role};
 
 /// The tables that the service writes, each with one of its columns.
-const TABLES: [(&str, &str); 12] = [
+const TABLES: [(&str, &str); 13] = [
     ("activity", "id"),
     ("activity_change", "id"),
+    ("activity_period", "ended_at"),
     ("activity_result", "version"),
     ("activity_sku", "sku"),
     ("stock_bucket", "sku"),

@@ -1,6 +1,6 @@
 //! Runs probes concurrently, and keeps their latest warnings.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -29,6 +29,8 @@ pub trait Probe: Send + Sync {
 pub struct Monitor {
     probes: BTreeMap<String, Arc<dyn Probe>>,
     warnings: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The servers that did not respond to their last probe.
+    down: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Monitor {
@@ -51,6 +53,35 @@ impl Monitor {
         self.lock().clone()
     }
 
+    /// Returns for each server of `option` whether it has responded to its last probe, or has had none yet.
+    pub(crate) fn responses(&self, option: &str) -> Vec<bool> {
+        let down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
+        let probes = self.probes_of(option);
+        probes.map(|(name, _)| !down.contains(name)).collect()
+    }
+
+    /// Updates [`Self::responses`] for the servers of `option`.
+    pub(crate) async fn probe(&self, option: &str) {
+        let probes = self.probes_of(option).map(|(name, probe)| async move {
+            self.record_response(name, &run(Arc::clone(probe)).await);
+        });
+        join_all(Vec::from_iter(probes)).await;
+    }
+
+    fn probes_of(&self, option: &str) -> impl Iterator<Item = (&String, &Arc<dyn Probe>)> {
+        let probes = self.probes.iter();
+        probes.filter(move |(name, _)| name.split(' ').next() == Some(option))
+    }
+
+    fn record_response(&self, server: &str, report: &Report) {
+        let mut down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
+        if report.has_connected() {
+            down.remove(server);
+        } else {
+            down.insert(server.to_string());
+        }
+    }
+
     /// Runs every probe once.
     pub async fn examine(&self) -> BTreeMap<String, Report> {
         let running: Vec<_> = self.probes.values().cloned().map(run).collect();
@@ -65,6 +96,7 @@ impl Monitor {
         let reports = self.examine().await;
         let mut warnings = self.lock();
         for (server, report) in &reports {
+            self.record_response(server, report);
             match report.problems() {
                 unchanged if unchanged.as_ref() == warnings.get(server) => {}
                 Some(problems) => {

@@ -62,6 +62,11 @@ impl Report {
         (!problems.is_empty()).then(|| problems.join("; "))
     }
 
+    pub(super) fn has_connected(&self) -> bool {
+        let mut findings = self.findings.iter();
+        findings.any(|it| it.check == Check::Connectivity && it.status == Status::Ok)
+    }
+
     pub(super) fn pass(&mut self, check: Check, message: impl Display) {
         self.add(check, Status::Ok, &message, None);
     }

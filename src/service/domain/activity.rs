@@ -1,5 +1,6 @@
 //! An activity is one flash sale: what is sold, when, and with which strategy.
 
+mod change;
 mod listing;
 mod rate_limit;
 mod validate;
@@ -7,6 +8,7 @@ mod validate;
 use std::ops::Range;
 use std::time::Duration;
 
+pub(crate) use change::{GateChange, LockChange, SettingsChange};
 use jiff::Timestamp;
 pub(crate) use listing::{ActivityFilter, Group, Position};
 pub(crate) use rate_limit::{Rate, RateLimits};
@@ -18,12 +20,12 @@ pub(crate) use super::id::Sku;
 pub use super::id::UserId;
 pub(crate) use super::order_state::Deduct;
 use crate::domain::error::Refusal;
-use crate::domain::strategy::{Family, StrategyKind};
+use crate::domain::strategy::{Family, Server, StrategyKind};
 
 /// The batch size of an activity that does not set one. `make bench ARGS=baseline` compares sizes.
 const DEFAULT_BATCH_MAX: i64 = 500;
 
-/// The settings of a flash sale. Only its name, its times and its stock can change after creation.
+/// The settings of a flash sale.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Activity {
@@ -85,18 +87,39 @@ pub struct Activity {
     /// `on-payment` is allowed only for `db-conditional-update`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deduct: Deduct,
-    /// Follows the id in the names of the activity's keys and locks.
+    /// A rehearsal sells like any other activity, but its events are never delivered, only operators
+    /// see it in lists, and its orders are deleted a day after it ends.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schema(default = false)]
+    pub rehearsal: bool,
+    /// Follows the id in the names of the activity's keys and locks. Each period has its own.
     #[serde(skip)]
     pub key_suffix: String,
+    #[serde(skip)]
+    pub period: Period,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
+/// The part of an activity's life in which it has one set of settings. Only a change of the name, the times or
+/// the stock begins no new one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Period {
+    /// The number of earlier periods.
+    pub number: i64,
+    /// `None` if it began before the opening, so that no earlier period has orders.
+    pub began_at: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SkuStock {
     pub sku: Sku,
     /// The total number of units, including those already sold. Removals can lower it to 0.
     #[schema(minimum = 1, maximum = 100_000_000)]
     pub stock: i64,
+    /// The maximum quantity of this SKU in one order. It must not exceed the activity's `units_per_user_max`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 100_000_000)]
+    pub units_per_user_max: Option<i64>,
 }
 
 #[derive(
@@ -267,6 +290,11 @@ impl Activity {
         usize::try_from(self.batch_max).unwrap_or(1).max(1)
     }
 
+    /// Returns the number of rows over which each SKU's stock is spread.
+    pub(crate) fn bucket_count(&self) -> i64 {
+        self.buckets.unwrap_or(1).max(1)
+    }
+
     /// Returns the strategy whose method reserves this activity's stock in Redis, if any does.
     pub(crate) fn gate_strategy(&self) -> Option<StrategyKind> {
         match self.gate {
@@ -283,12 +311,32 @@ impl Activity {
     /// Gives a new activity keys of its own, even if another deployment on the same servers has an
     /// activity with its id. A generated id needs no such protection.
     pub(crate) fn isolate_keys(&mut self) {
-        let has_keys = self.strategy.spec().server.is_some()
-            || self.gate.is_some()
-            || self.effective_rate_limits().shared;
-        if has_keys {
-            self.key_suffix = format!("-{:016x}", rand::random::<u64>());
+        if self.servers().next().is_some() {
+            self.key_suffix = new_key_suffix();
         }
+    }
+
+    /// Returns the servers that the activity uses besides the database. One may occur twice.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = Server> {
+        let has_redis_keys = self.gate.is_some() || self.effective_rate_limits().shared;
+        let of_strategy = self.strategy.spec().server;
+        of_strategy
+            .into_iter()
+            .chain(has_redis_keys.then_some(Server::Redis))
+    }
+
+    /// Begins the period after `previous`. With keys and locks of its own, it inherits neither a stale count nor
+    /// a lock that a paused process holds.
+    pub(crate) fn begin_period(&mut self, previous: &Self, now: Timestamp) {
+        self.key_suffix = new_key_suffix();
+        self.period = Period {
+            number: previous.period.number + 1,
+            began_at: (now >= previous.opens_at).then_some(now),
+        };
+    }
+
+    pub(crate) fn sku(&self, sku: &Sku) -> Option<&SkuStock> {
+        self.skus.iter().find(|line| line.sku == *sku)
     }
 
     pub(crate) fn lock_scope(&self) -> LockScope {
@@ -304,10 +352,18 @@ impl Activity {
         limits
     }
 
+    pub fn deducts_on_payment(&self) -> bool {
+        self.deduct == Deduct::OnPayment
+    }
+
     /// Returns whether the activity is an experimental control, which is allowed to oversell.
     pub fn is_control(&self) -> bool {
         self.strategy.spec().family == Family::Control || self.guard == Some(Guard::None)
     }
+}
+
+fn new_key_suffix() -> String {
+    format!("-{:016x}", rand::random::<u64>())
 }
 
 /// Fails unless `condition` holds for the setting at `pointer`, with a message that names it.

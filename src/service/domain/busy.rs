@@ -37,8 +37,8 @@ pub enum BusyCause {
     )]
     GateFull,
     #[error(
-        "Redis does not admit buyers, because its copy of the activity is out of date or its \
-         clock is ahead; retry the same request"
+        "Redis does not admit buyers, because the activity's strategy is being changed, its copy \
+         of the activity is out of date or its clock is ahead; retry the same request"
     )]
     GateOutdated,
     #[error("the user's previous order is still being released; retry the same request")]

@@ -54,6 +54,18 @@ pub struct Order {
     #[schema(nullable = false)]
     #[serde(default, with = "crate::domain::time::optional")]
     pub closed_at: Option<Timestamp>,
+    /// When the order's payment was recorded. A refunded order keeps it, with `provider` and `provider_txn`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    #[serde(default, with = "crate::domain::time::optional")]
+    pub paid_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub provider: Option<String>,
+    /// The provider's transaction that has paid the order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub provider_txn: Option<String>,
 }
 
 /// A change that moves stock. It is committed in one transaction with the new stock counts.
@@ -76,6 +88,10 @@ pub enum Change<'a> {
 
 /// What a critical section did with one purchase, payment or closing.
 #[derive(Debug, Clone)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every verdict has an order"
+)]
 pub enum Verdict {
     /// The change is committed, and this is the order afterwards.
     Written(Order),
@@ -249,6 +265,9 @@ impl NewOrder {
             created_at,
             pay_deadline: None,
             closed_at: None,
+            paid_at: None,
+            provider: None,
+            provider_txn: None,
         }
     }
 }
@@ -272,6 +291,18 @@ impl Order {
             release.lines.clear();
         }
         release
+    }
+
+    /// Returns whether the order has been paid, even if it was refunded since.
+    pub(crate) fn was_paid(&self) -> bool {
+        self.status == OrderState::Paid || self.reason.as_deref() == Some(REFUND_REASON)
+    }
+
+    /// Names the payment that has paid the order.
+    pub(crate) fn set_payment(&mut self, payment: Payment, at: Timestamp) {
+        self.paid_at = Some(at);
+        self.provider = Some(payment.provider);
+        self.provider_txn = Some(payment.provider_txn);
     }
 
     pub fn close(&mut self, reason: &str, at: Timestamp) {

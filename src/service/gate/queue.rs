@@ -186,6 +186,16 @@ impl OrderStream {
         self.run(("close_at", closes_at.as_millisecond())).await
     }
 
+    /// Stops admission for good, and returns the number of entries that are left.
+    pub(crate) async fn seal(&self) -> RedisResult<u64> {
+        self.run("seal").await
+    }
+
+    /// Stops admission for good, and deletes the queue with any entries. Returns their number.
+    pub(crate) async fn discard(&self) -> RedisResult<u64> {
+        self.run("discard").await
+    }
+
     /// Stops admission and deletes the queue, unless it has a backlog. Returns whether it did.
     pub(crate) async fn remove_if_empty(&self) -> RedisResult<bool> {
         self.run("remove").await

@@ -18,7 +18,7 @@
 //! |---|---|
 //! | `queue` | The stream, with the consumer group `booking`. An entry is *waiting* until it is delivered, then *pending* until it is acknowledged |
 //! | `queue-index` | The same orders by purchase id, for polling and replays |
-//! | `queue-state` | `closes_at`, running totals of the units of each SKU, and the failures of orders that fail alone |
+//! | `queue-state` | `closes_at`, whether the queue is `sealed`, running totals of the units of each SKU, and the failures of orders that fail alone |
 //!
 //! Every second, reconciliation checks that the unreserved units in Redis equal the database's available units minus those of the
 //! unbooked entries. It looks up only the pending entries, of which there are fewer than 4,500. A count that is too high is lowered immediately. One that is too low is raised once purchases stop changing it, at the latest at zero.
@@ -48,7 +48,7 @@ pub struct Reconciled {
     pub orphans: Vec<NewOrder>,
     /// The number of reservations that were found, including queued ones.
     pub holds: usize,
-    /// Whether the activity is neither paused nor over.
+    /// Whether the gate may admit buyers: its activity is neither paused, over nor being changed.
     pub sells: bool,
     /// False if a count changed concurrently, and so has to be reconciled again.
     pub is_right: bool,
@@ -212,12 +212,14 @@ impl Gate {
         database: &GateView,
     ) -> Result<Reconciled, GateError> {
         let redis = &reading.snapshot;
+        // A process may still have the gate of an earlier period.
+        let sells = database.sells && database.key_suffix.as_ref() == Some(&self.key_suffix);
         let counts = self.expected_counts(reading, database).await?;
         let mut reconciled = Reconciled {
             corrections: Vec::new(),
             orphans: orphans(&unbooked(&redis.holds[..reading.unqueued], database)),
             holds: redis.holds.len() + reading.waiting,
-            sells: database.sells,
+            sells,
             is_right: true,
         };
 
@@ -232,10 +234,10 @@ impl Gate {
         let counts_match = counts.iter().all(|(sku, units)| {
             redis.count(sku) == Some(*units) && redis.added(sku) == Some(database.added[sku])
         });
-        if counts_match || !database.sells {
+        if counts_match || !sells {
             ended.retain(|order| redis.holds.iter().any(|hold| hold.order.id == order.id));
             self.release_without_units(ended).await;
-            if !database.sells {
+            if !sells {
                 self.shut().await?;
             }
             return Ok(reconciled);

@@ -1,4 +1,4 @@
-//! Calls `lua/restock.lua`, which releases reservations and corrects stock counts.
+//! Releases reservations and corrects stock counts, with `lua/restock.lua`.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -7,12 +7,13 @@ use redis::{RedisResult, Script};
 
 use super::{Gate, ORPHAN_AGE_MS, field, log_failure};
 use crate::domain::activity::Sku;
-use crate::domain::order::NewOrder;
+use crate::domain::order::{NewOrder, Order};
 
 /// Releasing this many orders in one call blocks Redis for less than a millisecond.
 pub(super) const BATCH_SIZE: usize = 100;
 
 static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("../lua/restock.lua")));
+static ADOPT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("../lua/adopt.lua")));
 
 /// A compare-and-set of one SKU's count.
 pub(super) struct CountUpdate {
@@ -49,6 +50,23 @@ pub(super) enum UpdateResult {
 }
 
 impl Gate {
+    /// Tells the gate of live orders that it has not admitted, so that [`Self::ended`] returns their units.
+    /// Failures are logged and left to reconciliation.
+    pub(crate) async fn adopt(&self, orders: &[&Order]) {
+        if orders.is_empty() {
+            return;
+        }
+        let mut call = ADOPT.prepare_invoke();
+        call.key(&self.left).key(&self.buyers);
+        for order in orders {
+            call.arg(order.user_id.as_ref())
+                .arg(order.id.purchase.to_string());
+        }
+        if let Err(error) = call.invoke_async::<()>(&mut self.redis.clone()).await {
+            log_failure(&error);
+        }
+    }
+
     /// Returns the units of refused or closed orders, once each, and lets their users buy again.
     /// Failures are logged and left to reconciliation.
     pub async fn ended(&self, orders: &[NewOrder]) {

@@ -1,12 +1,11 @@
 //! Routes that create, read and manage activities. An activity is one flash sale.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
-use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
+use axum::{Extension, Json};
 use futures::TryFutureExt;
 use jiff::{SignedDuration, Timestamp};
 use serde::de::IgnoredAny;
@@ -14,15 +13,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::extract::{AppState, Body, IdempotencyKey, Path, Query, decode_fields};
+use super::extract::{AppState, Body, Path, Query, decode_fields};
 use super::page::{Listed, Page, PageQuery};
-use crate::app::{ActivitySnapshot, ChangeRequest, Reconciliation};
-use crate::domain::activity::{
-    Activity, ActivityFilter, ActivityState, Phase, Sku, check_name, is_units,
-};
+use crate::app::{ActivitySnapshot, Reconciliation};
+use crate::auth::Scope;
+use crate::domain::activity::{Activity, ActivityFilter, ActivityState, Phase, Sku};
 use crate::domain::error::{ProblemType, Refusal};
 use crate::domain::strategy::StrategyKind;
-use crate::store::NewTimes;
 
 /// An activity with its current state and stock.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -91,9 +88,9 @@ pub(super) async fn create(
 ) -> Result<impl IntoResponse, Refusal> {
     let given: GivenSettings = decode_fields(&settings)?;
     let now = app.store.now().await?;
-    let period = given.period(now)?;
-    settings.insert("opens_at".to_string(), json!(period.start));
-    settings.insert("closes_at".to_string(), json!(period.end));
+    let times = given.times(now)?;
+    settings.insert("opens_at".to_string(), json!(times.start));
+    settings.insert("closes_at".to_string(), json!(times.end));
 
     let mut activity: Activity = decode_fields(&settings)?;
     if activity.closes_at <= now {
@@ -125,8 +122,8 @@ struct GivenSettings {
 }
 
 impl GivenSettings {
-    /// Returns the period of the sale. By default, it opens `now` and lasts for 24 hours.
-    fn period(&self, now: Timestamp) -> Result<Range<Timestamp>, Refusal> {
+    /// Returns the opening and the end of the sale. By default, it opens `now` and lasts for 24 hours.
+    fn times(&self, now: Timestamp) -> Result<Range<Timestamp>, Refusal> {
         let opens_at = self.opens_at.unwrap_or(now);
         let day_later = opens_at.checked_add(SignedDuration::from_hours(24)).ok();
         let closes_at = self.closes_at.or(day_later).ok_or_else(|| {
@@ -171,6 +168,7 @@ pub(super) struct ListQuery {
 /// List activities
 ///
 /// Returns the activities in descending order of id, which is newest first for generated ids.
+/// Only an operator receives the rehearsals.
 #[utoipa::path(
     get,
     path = "/v1/activities",
@@ -188,6 +186,7 @@ pub(super) struct ListQuery {
 )]
 pub(super) async fn list(
     State(app): AppState,
+    Extension(scope): Extension<Scope>,
     Query(ListQuery {
         phase,
         strategy,
@@ -196,7 +195,11 @@ pub(super) async fn list(
     }): Query<ListQuery>,
 ) -> Result<Json<Page<ActivityStatus>>, Refusal> {
     let query = PageQuery { cursor, limit };
-    let filter = ActivityFilter { phase, strategy };
+    let filter = ActivityFilter {
+        phase,
+        strategy,
+        includes_rehearsals: scope == Scope::Operator,
+    };
     let read = |after, size| {
         let snapshots = app.reads.activities(filter, after, size);
         snapshots.map_ok(|page| page.iter().map(ActivityStatus::from).collect())
@@ -216,99 +219,6 @@ impl Listed for ActivityStatus {
     fn skus(&self) -> usize {
         self.settings.skus.len()
     }
-}
-
-/// The settings that can change after an activity is created. A value that equals the current one
-/// is no change.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ActivityChange {
-    /// The new name, or an empty string to remove it. It can also change after the activity has ended.
-    #[schema(max_length = 100, pattern = r"^[^\x00-\x1F\x7F-\x9F]*$")]
-    name: Option<String>,
-    /// Can change only before the opening. A time within the last 24 hours opens the activity immediately,
-    /// and an earlier one is refused.
-    #[serde(default, with = "crate::domain::time::optional")]
-    opens_at: Option<Timestamp>,
-    /// Must be in the future, and after `opens_at`.
-    #[serde(default, with = "crate::domain::time::optional")]
-    closes_at: Option<Timestamp>,
-    /// Each of the activity's SKUs may appear once. Its total stock must not exceed 100,000,000.
-    #[schema(max_items = 100)]
-    #[serde(default)]
-    add: Vec<AddedStock>,
-    /// Unsold units to withdraw, of SKUs that are not in `add`. An activity with async booking must
-    /// be paused or not yet open, and have no backlog.
-    #[schema(max_items = 100)]
-    #[serde(default)]
-    remove: Vec<AddedStock>,
-}
-
-/// Units to add to or remove from the stock of one SKU.
-#[derive(Debug, Deserialize, utoipa::ToSchema)]
-#[serde(deny_unknown_fields)]
-struct AddedStock {
-    sku: Sku,
-    #[schema(minimum = 1, maximum = 100_000_000)]
-    units: i64,
-}
-
-/// Change an activity
-///
-/// Renames it, moves its times, and adds or removes stock. Each idempotency key takes effect once.
-#[utoipa::path(
-    patch,
-    path = "/v1/activities/{id}",
-    operation_id = "change-activity",
-    params(("id" = Uuid, Path), IdempotencyKey),
-    request_body = ActivityChange,
-    responses((status = 200, description = "The current activity.", body = ActivityStatus)),
-    extensions(("x-problems" = json!([
-        ProblemType::NotFound,
-        ProblemType::ActivityEnded,
-        ProblemType::IdempotencyKeyReused,
-    ]))),
-)]
-pub(super) async fn change(
-    State(app): AppState,
-    Path(id): Path<Uuid>,
-    headers: HeaderMap,
-    Body(change): Body<ActivityChange>,
-) -> Result<Json<ActivityStatus>, Refusal> {
-    let key = IdempotencyKey::require(&headers)?;
-    if let Some(name) = change.name.as_deref().filter(|name| !name.is_empty()) {
-        check_name(name)?;
-    }
-
-    let mut units = BTreeMap::new();
-    for (field, lines, sign) in [("add", change.add, 1), ("remove", change.remove, -1)] {
-        for (index, line) in lines.into_iter().enumerate() {
-            let invalid = |member: &str| {
-                Refusal::invalid_field(
-                    &format!("/{field}/{index}/{member}"),
-                    "add and remove must name each SKU once, with 1 to 100,000,000 units",
-                )
-            };
-            if !is_units(line.units) {
-                return Err(invalid("units"));
-            }
-            if units.insert(line.sku, sign * line.units).is_some() {
-                return Err(invalid("sku"));
-            }
-        }
-    }
-
-    let times = NewTimes {
-        opens_at: change.opens_at,
-        closes_at: change.closes_at,
-    };
-    let request = ChangeRequest {
-        name: change.name,
-        units,
-        times,
-    };
-    app.change_activity(id, &request, key).await?;
-    read(State(app), Path(id)).await
 }
 
 /// Pause an activity

@@ -20,7 +20,7 @@ use crate::app::App;
 use crate::auth::Scope;
 use crate::domain::activity::UserId;
 use crate::domain::error::{ProblemType, Refusal};
-use crate::domain::order::{Line, NewOrder, Order, OrderId};
+use crate::domain::order::{Line, NewOrder, Order, OrderId, OrderState};
 use crate::domain::outcome::Outcome;
 use crate::store::OrdersOf;
 
@@ -196,6 +196,14 @@ pub(super) async fn cancel(
     app.cancel(id, owner.required_for(scope)?).await.map(Json)
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct StatusPageQuery {
+    status: Option<OrderState>,
+    cursor: Option<String>,
+    limit: Option<i64>,
+}
+
 /// List an activity's orders
 ///
 /// Returns the orders of all users, newest first.
@@ -203,15 +211,34 @@ pub(super) async fn cancel(
     get,
     path = "/v1/activities/{id}/orders",
     operation_id = "list-orders-of-activity",
-    params(("id" = Uuid, Path), PageQuery<String>),
+    params(
+        ("id" = Uuid, Path),
+        (
+            "status" = Option<OrderState>,
+            Query,
+            description = "Selects only the orders in this state, which must not be `ACCEPTED`.",
+        ),
+        PageQuery<String>,
+    ),
     responses(Page<Order>),
 )]
 pub(super) async fn list_by_activity(
     State(app): AppState,
     Path(activity): Path<Uuid>,
-    Query(query): Query<PageQuery<String>>,
+    Query(StatusPageQuery {
+        status,
+        cursor,
+        limit,
+    }): Query<StatusPageQuery>,
 ) -> Result<Json<Page<Order>>, Refusal> {
-    list(&app, OrdersOf::Activity(activity), &query).await
+    if status == Some(OrderState::Accepted) {
+        return Err(Refusal::invalid(
+            "status: accepted orders are only in Redis; GET /v1/activities/{id}/reconciliation has \
+             the oldest as holds",
+        ));
+    }
+    let query = PageQuery { cursor, limit };
+    list(&app, OrdersOf::Activity(activity, status), &query).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -224,7 +251,7 @@ pub(super) struct UserPageQuery {
 
 /// List a user's orders
 ///
-/// Returns the user's orders in all activities, newest first.
+/// Returns the user's orders in all activities but rehearsals, newest first.
 #[utoipa::path(
     get,
     path = "/v1/orders",
@@ -269,7 +296,7 @@ pub(super) struct SearchQuery {
 
 /// Find orders by short id
 ///
-/// Returns up to 100 orders that are in the database or that it keeps refusing, in all activities.
+/// Returns up to 100 orders that are in the database or that it keeps refusing, in all activities but rehearsals.
 #[utoipa::path(
     get,
     path = "/v1/orders/search",

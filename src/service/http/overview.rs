@@ -163,7 +163,11 @@ async fn load(app: &App, selection: Selection) -> Result<Overview, Refusal> {
             (vec![snapshot], None)
         }
         None => {
-            let filter = ActivityFilter { phase, strategy };
+            let filter = ActivityFilter {
+                phase,
+                strategy,
+                includes_rehearsals: true,
+            };
             let page = PageQuery {
                 cursor,
                 limit: None,

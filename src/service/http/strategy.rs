@@ -10,7 +10,7 @@ use crate::app::App;
 use crate::domain::strategy::{Feature, Profile, PublishedResult, StrategyKind};
 use crate::strategy::Servers;
 
-/// A strategy and whether this process is configured to use it.
+/// A strategy and whether this process can use it.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
 pub(super) struct StrategyStatus {
     name: StrategyKind,
@@ -22,8 +22,9 @@ pub(super) struct StrategyStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     published: Option<PublishedResult>,
+    /// Whether this process is configured for the strategy, and its server responds. That is checked every 10 s.
     available: bool,
-    /// The configuration that an unavailable strategy needs.
+    /// The configuration or the server that an unavailable strategy lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     missing: Option<String>,
     /// The optional settings that the strategy supports, and that this process is configured for.
@@ -75,7 +76,12 @@ pub(super) async fn list(State(app): AppState) -> Json<Vec<StrategyStatus>> {
 }
 
 fn status(app: &App, kind: StrategyKind) -> StrategyStatus {
-    let missing = kind.open(&app.servers).err().map(|error| error.to_string());
+    let missing = match kind.open(&app.servers) {
+        Err(error) => Some(error.to_string()),
+        Ok(_) => (kind.spec().server)
+            .filter(|server| !app.servers.is_up(*server))
+            .map(|server| format!("the server of {kind} ({}) is unavailable", server.flag())),
+    };
     StrategyStatus {
         name: kind,
         profile: kind.profile(),

@@ -16,7 +16,7 @@ use super::settings::{READER_VERSION, Settings, check_reader_version};
 use super::{
     Decoder, Dialect, Lane, Plan, Session, Statement, Store, Tx, Workload, json, parse, text, time,
 };
-use crate::domain::activity::{Activity, ActivityState};
+use crate::domain::activity::{Activity, ActivityState, SkuStock};
 use crate::domain::strategy::StrategyKind;
 use crate::store::{Rejection, StoreError};
 
@@ -28,7 +28,8 @@ const WATCHED: Decoder<Watched> = Decoder {
     table: "activity",
     decode: decode_watched,
 };
-const COLUMNS: &str = "id, name, state, opens_at, closes_at, min_reader_version, key_suffix, terms";
+pub(super) const COLUMNS: &str =
+    "id, name, state, opens_at, closes_at, min_reader_version, key_suffix, terms";
 
 /// An activity that background jobs maintain, from a minute before it opens until it is settled.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +38,7 @@ pub(crate) struct Watched {
     pub key_suffix: String,
     pub strategy: StrategyKind,
     pub is_over: bool,
+    pub is_rehearsal: bool,
     /// The sum of the SKUs' versions. Together with `available`, it reveals any change to the
     /// stock.
     pub version: i64,
@@ -94,12 +96,12 @@ impl Store {
         let id = activity.id.to_string();
         let settings = Settings::from(activity.clone());
         let insert = "INSERT INTO activity (id, state, strategy, opens_at, closes_at, \
-            min_reader_version, gate, deduct, key_suffix, name, terms, expects_orders_after) \
-            VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, {now} - 1)";
+            min_reader_version, gate, deduct, key_suffix, name, is_rehearsal, terms, \
+            expects_orders_after) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, {now} - 1)";
         let insert = self
             .dialect
             .sql(insert)
-            .bind(id.clone())
+            .bind(id)
             .bind(ActivityState::Open.to_string());
         let insert = insert
             .bind(activity.strategy.to_string())
@@ -110,7 +112,8 @@ impl Store {
             .bind(activity.gate.map(|gate| gate.to_string()))
             .bind(activity.deduct.to_string())
             .bind(activity.key_suffix.clone())
-            .bind(activity.name.clone().unwrap_or_default());
+            .bind(activity.name.clone().unwrap_or_default())
+            .bind(i64::from(activity.rehearsal));
         tx.execute(insert.bind(json!(settings).to_string())).await?;
 
         if let Some(buckets) = activity.buckets {
@@ -121,18 +124,7 @@ impl Store {
         } else {
             "stock"
         };
-        let insert = format!(
-            "INSERT INTO activity_sku (activity_id, sku, total, available, sells_until) \
-             SELECT ?, sku, stock, {available}, ? FROM {}",
-            self.dialect.json_table("sku text, stock bigint")
-        );
-        let insert = self
-            .dialect
-            .sql(&insert)
-            .bind(id)
-            .bind(activity.closes_at.as_millisecond());
-        tx.execute(insert.bind(json!(activity.skus).to_string()))
-            .await?;
+        tx.insert_skus(activity, &activity.skus, available).await?;
         tx.begin_record(activity.id).await?;
         tx.commit().await
     }
@@ -204,14 +196,14 @@ impl Store {
 
     async fn watched_where(&self, condition: &str) -> Result<Vec<Watched>, StoreError> {
         let select = self.dialect.sql(&format!(
-            "SELECT id, key_suffix, strategy, \
+            "SELECT id, key_suffix, strategy, is_rehearsal, \
              CASE WHEN state = 'CLOSED' OR closes_at <= {{now}} THEN 1 ELSE 0 END AS is_over, \
              CAST(SUM({VERSION}) AS {{bigint}}) AS version, \
              CAST(SUM({AVAILABLE}) AS {{bigint}}) AS available \
              FROM activity JOIN activity_sku s ON activity_id = id \
              WHERE settled_at IS NULL AND opens_at < (SELECT {{now}}) + 60000 \
              AND min_reader_version <= ? AND ({condition}) \
-             GROUP BY id, key_suffix, strategy, state, closes_at"
+             GROUP BY id, key_suffix, strategy, is_rehearsal, state, closes_at"
         ));
         Ok(self.decode_readable(&WATCHED, &self.rows(select.bind(READER_VERSION)).await?))
     }
@@ -238,7 +230,7 @@ impl Store {
         // A change that moves the closing time may have committed since the caller's read.
         let update = self.dialect.sql(
             "UPDATE activity SET settled_at = {now} WHERE id = ? AND settled_at IS NULL \
-             AND (state = 'CLOSED' OR closes_at <= {now})",
+             AND next_terms IS NULL AND (state = 'CLOSED' OR closes_at <= {now})",
         );
         Session::new(self, Workload::Stock(id))
             .execute(update.bind(id.to_string()))
@@ -248,6 +240,25 @@ impl Store {
 }
 
 impl Tx {
+    /// Inserts the stock rows of `skus`. The SQL of `available` can use a SKU's `stock`.
+    pub(super) async fn insert_skus(
+        &mut self,
+        activity: &Activity,
+        skus: &[SkuStock],
+        available: &str,
+    ) -> Result<(), StoreError> {
+        let insert = self.dialect.sql(&format!(
+            "INSERT INTO activity_sku (activity_id, sku, total, available, sells_until) \
+             SELECT ?, sku, stock, {available}, ? FROM {}",
+            self.dialect.json_table("sku text, stock bigint")
+        ));
+        let insert = insert
+            .bind(activity.id.to_string())
+            .bind(activity.closes_at.as_millisecond())
+            .bind(json!(skus).to_string());
+        self.execute(insert).await.map(drop)
+    }
+
     /// Runs `update` and copies the end of selling to the stock rows, which stops bookings that are
     /// already under way.
     pub(super) async fn update_activity(
@@ -284,7 +295,7 @@ pub(super) fn copy_end_of_selling(dialect: Dialect, id: Uuid) -> Vec<Statement> 
     statements
 }
 
-fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
+pub(super) fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
     let mut activity = Activity::from(json::<Settings>(row, "terms")?);
     activity.name = Some(text(row, "name")?).filter(|name| !name.is_empty());
     activity.key_suffix = text(row, "key_suffix")?;
@@ -299,6 +310,7 @@ fn decode_watched(row: &AnyRow) -> Result<Watched, sqlx::Error> {
         key_suffix: text(row, "key_suffix")?,
         strategy: parse(row, "strategy")?,
         is_over: row.try_get::<i64, _>("is_over")? == 1,
+        is_rehearsal: row.try_get::<i64, _>("is_rehearsal")? == 1,
         version: row.try_get("version")?,
         available: row.try_get("available")?,
     })

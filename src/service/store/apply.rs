@@ -35,6 +35,7 @@ impl Session<'_> {
             return tx.apply_and_commit(activity, change, stock, write).await;
         }
 
+        stock.check_period(activity.period.number)?;
         stock.check_open()?;
         if purchases
             .iter()
@@ -81,9 +82,7 @@ impl Tx {
         if let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write) {
             let batch = self.allocate(activity, purchases, stock)?;
             if self.uses_scripts {
-                return self
-                    .book_with_script(activity, batch, write, Commit::Explicit)
-                    .await;
+                return self.book_with_script(batch, write, Commit::Explicit).await;
             }
             let statement = batch.statement(write, Commit::Explicit, self.ignores_closing_time);
             return batch.into_booked(&self.rows(statement).await?);
@@ -109,9 +108,7 @@ impl Tx {
             && let Some(purchases) = as_one_request(self.dialect, self.uses_scripts, change, write)
         {
             let batch = self.allocate(activity, purchases, stock)?;
-            return self
-                .book_with_script(activity, batch, write, Commit::Auto)
-                .await;
+            return self.book_with_script(batch, write, Commit::Auto).await;
         }
 
         let verdicts = self.apply(activity, change, stock, write).await?;
@@ -126,7 +123,7 @@ impl Tx {
         purchases: &[Arc<NewOrder>],
         stock: &'a Stock,
     ) -> Result<BookingBatch<'a>, StoreError> {
-        self.begun = self.begun.min(stock.asked_at);
+        self.rely_on(activity, stock)?;
         self.is_sale = true;
         let batch = BookingBatch::allocate(activity, purchases, stock, &self.tickets)?;
         self.has_changes |= !batch.is_empty();
@@ -146,7 +143,7 @@ impl Tx {
         let is_written = match write {
             StockWrite::Conditional => self.add_stock(activity.id, sku, delta).await?,
             StockWrite::OneBucket => self.add_to_one_bucket(activity, sku, delta).await?,
-            StockWrite::AllBuckets => self.add_to_all_buckets(activity.id, sku, delta).await?,
+            StockWrite::AllBuckets => self.add_to_all_buckets(activity, sku, delta).await?,
             // Buyers have taken units that this change would remove.
             _ if count < 0 => return Err(StoreError::Conflict),
             StockWrite::Absolute => self.set_stock(activity.id, sku, count).await?,

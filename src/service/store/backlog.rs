@@ -17,6 +17,7 @@ const QUEUED: Decoder<QueuedActivity> = Decoder {
             closes_at: time(row, "closes_at")?,
             is_paused: parse::<ActivityState>(row, "state")? == ActivityState::Paused,
             has_backlog: row.try_get::<i64, _>("has_backlog")? == 1,
+            is_draining: row.try_get::<i64, _>("is_draining")? == 1,
         })
     },
 };
@@ -28,6 +29,8 @@ pub(crate) struct QueuedActivity {
     pub closes_at: Timestamp,
     pub is_paused: bool,
     pub has_backlog: bool,
+    /// Whether a change of its settings waits until the queue is empty.
+    pub is_draining: bool,
 }
 
 impl Store {
@@ -56,7 +59,8 @@ impl Store {
     /// settled.
     pub(crate) async fn queued_activities(&self) -> Result<Vec<QueuedActivity>, StoreError> {
         let select = self.dialect.sql(
-            "SELECT id, state, closes_at, has_backlog FROM activity WHERE settled_at IS NULL \
+            "SELECT id, state, closes_at, has_backlog, \
+             CASE WHEN next_terms IS NULL THEN 0 ELSE 1 END AS is_draining FROM activity WHERE settled_at IS NULL \
              AND opens_at < (SELECT {now}) + 60000 AND min_reader_version BETWEEN ? AND ?",
         );
         let select = select.bind(QUEUE_READER_VERSION).bind(READER_VERSION);

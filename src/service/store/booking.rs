@@ -18,6 +18,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use uuid::Uuid;
 
+use super::rehearsal::NEVER_DUE;
 use super::ticket::Tickets;
 use super::transaction::Commit;
 use super::{Stock, TRANSACTION_MAX};
@@ -33,6 +34,9 @@ const AGE_MAX_MS: i64 = 2 * TRANSACTION_MAX.as_millis() as i64;
 pub(super) struct BookingBatch<'a> {
     activity: Uuid,
     deduct: Deduct,
+    buckets: i64,
+    /// When the events of the orders are due, in Unix milliseconds.
+    events_due_ms: i64,
     stock: &'a Stock,
     pay_deadline: Timestamp,
     /// One for each purchase.
@@ -72,6 +76,12 @@ impl<'a> BookingBatch<'a> {
         Ok(Self {
             activity: activity.id,
             deduct: activity.deduct,
+            buckets: activity.bucket_count(),
+            events_due_ms: if activity.rehearsal {
+                NEVER_DUE
+            } else {
+                stock.now.as_millisecond()
+            },
             stock,
             pay_deadline,
             verdicts,

@@ -115,6 +115,19 @@ impl Store {
 }
 
 impl Tx {
+    /// Records a change that this transaction applies as a whole. Returns `Conflict` if it is recorded already.
+    pub(super) async fn insert_applied_change(&mut self, key: ChangeKey) -> Result<(), StoreError> {
+        let insert = self.dialect.sql(
+            "INSERT INTO activity_change (activity_id, id, fingerprint, applied_at) \
+             VALUES (?, ?, ?, {now})",
+        );
+        let insert = insert
+            .bind(key.activity.to_string())
+            .bind(key.id.to_string())
+            .bind(key.fingerprint.to_string());
+        self.execute(insert).await.map(drop)
+    }
+
     async fn set_name(&mut self, id: Uuid, name: &str) -> Result<(), StoreError> {
         let update = self
             .dialect
@@ -124,7 +137,7 @@ impl Tx {
         self.execute(update).await.map(drop)
     }
 
-    /// Returns `false` if a time that would move has passed, or the new period is empty or over.
+    /// Returns `false` if a time that would move has passed, or the sale would be empty or over.
     async fn set_times(&mut self, id: Uuid, times: NewTimes) -> Result<bool, StoreError> {
         let opens_at = times.opens_at.map(Timestamp::as_millisecond);
         let closes_at = times.closes_at.map(Timestamp::as_millisecond);

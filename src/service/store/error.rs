@@ -55,6 +55,9 @@ pub enum Rejection {
     Paused,
     #[error("the activity has ended")]
     Ended { closes_at: Timestamp },
+    /// The caller has the settings of a period that has ended.
+    #[error("the activity has been changed")]
+    Changed,
     /// `field` is the name of the value that the database cannot accept, if that is known.
     #[error("{why}")]
     Invalid {

@@ -14,7 +14,7 @@ use super::stock::{COLUMNS, StockWrite, decode_stock};
 use super::tag::{AUTOCOMMIT, CLAIM_FENCE, READ_STOCK};
 use super::write_failures::WriteKind;
 use super::{Dialect, Fence, Plan, Session, Statement, Stock, Template};
-use crate::domain::activity::Sku;
+use crate::domain::activity::{Activity, Sku};
 use crate::store::StoreError;
 
 /// The parameter is the token, or NULL if the database issues it.
@@ -31,14 +31,17 @@ pub(crate) struct StockRead {
 #[derive(Debug, Clone, Copy)]
 pub struct FencedRows<'a> {
     pub activity: Uuid,
+    /// The tokens of another period's lock must not reach the rows.
+    pub period: i64,
     /// `None` stands for all SKUs.
     pub sku: Option<&'a Sku>,
 }
 
 impl FencedRows<'_> {
-    pub fn all(activity: Uuid) -> Self {
+    pub fn all(activity: &Activity) -> Self {
         Self {
-            activity,
+            activity: activity.id,
+            period: activity.period.number,
             sku: None,
         }
     }
@@ -94,7 +97,8 @@ impl Session<'_> {
     ) -> Result<Stock, StoreError> {
         let claim = self.store.dialect.sql(&format!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {NEW_TOKEN} \
-             WHERE fence < {NEW_TOKEN} AND {}",
+             WHERE fence < {NEW_TOKEN} AND period_number = {} AND {}",
+            rows.period,
             rows.condition()
         ));
 
@@ -124,7 +128,8 @@ impl Session<'_> {
         script.push("BEGIN");
         script.push(format_args!(
             "{CLAIM_FENCE} UPDATE activity_sku SET fence = {token}, fence_nonce = {nonce} \
-             WHERE {condition} AND {}",
+             WHERE {condition} AND period_number = {} AND {}",
+            rows.period,
             is_newest(&token, &nonce.to_string())
         ));
         let select = self.store.dialect.render(&select_stock());
@@ -163,7 +168,7 @@ impl Session<'_> {
     }
 
     /// Stores a fencing token, which stops earlier lock holders from writing, and then reads the
-    /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale.
+    /// stock. Without a `token`, the database issues one. Returns `Conflict` if the token is stale or the period has ended.
     ///
     /// On PostgreSQL, this is one statement that waits for no fsync.
     /// A crash or failover can lose such a claim, and the same token can then be issued again. The
@@ -182,7 +187,7 @@ impl Session<'_> {
             format!(
                 "{CLAIM_FENCE} UPDATE activity_sku SET fence_nonce = $1, fence = {token} \
                  FROM activity a WHERE activity_id = $3 AND {is_newest} \
-                 AND sku = COALESCE($4, sku) \
+                 AND sku = COALESCE($4, sku) AND period_number = $5 \
                  AND a.id = activity_id AND min_reader_version <= {READER_VERSION} \
                  RETURNING {COLUMNS}, available, version, \
                  set_config('synchronous_commit', 'off', TRUE) {AUTOCOMMIT}"
@@ -205,7 +210,8 @@ impl Session<'_> {
             .bind(nonce)
             .bind(token)
             .bind(rows.activity.to_string())
-            .bind(rows.sku.map(Sku::to_string));
+            .bind(rows.sku.map(Sku::to_string))
+            .bind(rows.period);
         let _permit = self.write_permit().await?;
         let claim = Repeatable::new(claim)?;
         let write = self.store.pool.get_after(self.lane, |connection| {
@@ -237,12 +243,12 @@ impl Session<'_> {
         self.execute(rows.bind(raise.bind(from))).await.map(drop)
     }
 
-    /// Returns the token that is stored in the rows of one lock.
+    /// Returns the token that is stored in the rows of one lock, unless their period has ended.
     pub async fn fence(&self, rows: FencedRows<'_>) -> Result<Fence, StoreError> {
-        let rows = self
-            .store
-            .rows_in(self.lane, Plan::Any, rows.select(self.store.dialect))
-            .await?;
-        Ok(decode_stock(&rows, Instant::now())?.fence)
+        let select = rows.select(self.store.dialect);
+        let selected = self.store.rows_in(self.lane, Plan::Any, select).await?;
+        let stock = decode_stock(&selected, Instant::now())?;
+        stock.check_period(rows.period)?;
+        Ok(stock.fence)
     }
 }

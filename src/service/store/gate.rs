@@ -33,6 +33,8 @@ pub struct GateView {
     pub now: Timestamp,
     /// Whether the activity is open or scheduled.
     pub sells: bool,
+    /// The suffix of the only gate that may admit buyers. There is none while a change waits for the backlog.
+    pub key_suffix: Option<String>,
     pub available: BTreeMap<Sku, i64>,
     /// The units that operators have ever added to each SKU.
     pub added: BTreeMap<Sku, i64>,
@@ -51,14 +53,16 @@ impl Store {
         // The additions have rows of their own, because a subquery would read them once for each SKU.
         let select = self.dialect.sql(&format!(
             "SELECT activity_id, {{now}} AS now_ms, sku, available, sells_until, 0 AS added, NULL AS id, \
-             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart FROM activity_sku WHERE activity_id IN \
+             NULL AS user_id, NULL AS state, NULL AS reason, NULL AS cart, \
+             (SELECT key_suffix FROM activity a WHERE a.id = activity_id AND next_terms IS NULL) AS key_suffix \
+             FROM activity_sku WHERE activity_id IN \
              (SELECT item FROM {ids}) UNION ALL SELECT activity_id, 0, NULL, 0, 0, 0, id, user_id, \
-             state, reason, cart FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
-             activity_id, 0, NULL, 0, 0, 0, id, user_id, state, reason, cart FROM (SELECT activity_id, id, \
+             state, reason, cart, NULL FROM orders WHERE id IN (SELECT item FROM {ids}) UNION ALL SELECT \
+             activity_id, 0, NULL, 0, 0, 0, id, user_id, state, reason, cart, NULL FROM (SELECT activity_id, id, \
              user_id, state, reason, cart FROM orders WHERE activity_id IN (SELECT item FROM {ids}) AND \
              closed_at > (SELECT {{now}}) - {RECENT_MS} ORDER BY closed_at DESC LIMIT \
              {RECENT_MAX}) AS recent UNION ALL SELECT activity_id, 0, sku, 0, 0, \
-             CAST(SUM(became - was) AS {{bigint}}), NULL, NULL, NULL, NULL, NULL FROM correction \
+             CAST(SUM(became - was) AS {{bigint}}), NULL, NULL, NULL, NULL, NULL, NULL FROM correction \
              WHERE activity_id IN (SELECT item FROM {ids}) AND kind = 'added' \
              GROUP BY activity_id, sku HAVING SUM(became - was) <> 0"
         ));
@@ -89,6 +93,7 @@ impl Store {
             activity,
             now,
             sells,
+            key_suffix,
             sku,
             available,
             ..
@@ -97,6 +102,7 @@ impl Store {
             let view = views.entry(activity).or_insert(GateView {
                 now,
                 sells,
+                key_suffix,
                 available: BTreeMap::new(),
                 added: BTreeMap::new(),
                 orders: Vec::new(),
@@ -122,6 +128,7 @@ struct StockRow {
     activity: Uuid,
     now: Timestamp,
     sells: bool,
+    key_suffix: Option<String>,
     sku: Sku,
     available: i64,
     added: i64,
@@ -133,6 +140,7 @@ fn decode_stock(row: &AnyRow) -> Result<StockRow, sqlx::Error> {
         activity: parse(row, "activity_id")?,
         now,
         sells: row.try_get::<i64, _>("sells_until")? > now.as_millisecond(),
+        key_suffix: text(row, "key_suffix").ok(),
         sku: parse(row, "sku")?,
         available: row.try_get("available")?,
         added: row.try_get("added")?,

@@ -5,7 +5,7 @@ use std::ops::Range;
 use sqlx::Row;
 use uuid::Uuid;
 
-use super::{Decoder, Dialect, Lane, Plan, Statement, Store, json};
+use super::{Decoder, Dialect, Lane, Plan, Statement, Store, json, text};
 use crate::domain::activity::Deduct;
 use crate::domain::order::Line;
 use crate::store::StoreError;
@@ -85,37 +85,37 @@ impl Movements {
 }
 
 impl Store {
-    /// Returns the first part of `period_ms` that [`Self::movements`] can read in one statement.
-    pub(crate) async fn readable_period(
+    /// Returns the first part of `span_ms` that [`Self::movements`] can read in one statement.
+    pub(crate) async fn readable_span(
         &self,
         activity: Uuid,
         movements: Movements,
-        period_ms: Range<i64>,
+        span_ms: Range<i64>,
     ) -> Result<Range<i64>, StoreError> {
         let time = movements.time();
         let select = self.dialect.sql(&format!(
             "SELECT {time} {} ORDER BY {time} LIMIT 1 OFFSET {ROWS_MAX}",
             movements.rows(self.dialect)
         ));
-        let select = bind_period(select, activity, &period_ms);
+        let select = bind_span(select, activity, &span_ms);
         Ok(
             match self
                 .rows_in(Lane::Report, Plan::IndexOrder, select)
                 .await?
                 .first()
             {
-                Some(row) => period_ms.start..row.try_get::<i64, _>(0)? + 1,
-                None => period_ms,
+                Some(row) => span_ms.start..row.try_get::<i64, _>(0)? + 1,
+                None => span_ms,
             },
         )
     }
 
-    /// Returns the movements within `period_ms`, in no particular order.
+    /// Returns the movements within `span_ms`, in no particular order.
     pub(crate) async fn movements(
         &self,
         activity: Uuid,
         movements: Movements,
-        period_ms: &Range<i64>,
+        span_ms: &Range<i64>,
     ) -> Result<Vec<Movement>, StoreError> {
         let (cart, condition) = match movements {
             Movements::Booked => ("cart", "state <> 'REJECTED'"),
@@ -132,16 +132,37 @@ impl Store {
              ORDER BY {time}) moved GROUP BY at_ms, cart",
             movements.rows(self.dialect)
         ));
-        let select = bind_period(select, activity, period_ms);
+        let select = bind_span(select, activity, span_ms);
         let rows = self.rows_in(Lane::Report, Plan::IndexOrder, select).await?;
         Ok(self.decode_readable(&MOVEMENT, &rows))
     }
 
-    /// Returns the units that operators have added or removed within `period_ms`.
+    /// Counts the orders that were closed within `span_ms`, by their reason.
+    pub(crate) async fn closings(
+        &self,
+        activity: Uuid,
+        span_ms: &Range<i64>,
+    ) -> Result<Vec<(String, u64)>, StoreError> {
+        let select = self.dialect.sql(&format!(
+            "SELECT reason, COUNT(*) AS orders FROM (SELECT reason {} AND state = 'CLOSED' \
+             AND reason IS NOT NULL ORDER BY closed_at) closed GROUP BY reason",
+            Movements::Closed.rows(self.dialect)
+        ));
+        let select = bind_span(select, activity, span_ms);
+        let rows = self.rows_in(Lane::Report, Plan::IndexOrder, select).await?;
+        rows.iter()
+            .map(|row| {
+                let orders: i64 = row.try_get("orders")?;
+                Ok((text(row, "reason")?, orders.unsigned_abs()))
+            })
+            .collect()
+    }
+
+    /// Returns the units that operators have added or removed within `span_ms`.
     pub(crate) async fn adjustments(
         &self,
         activity: Uuid,
-        period_ms: &Range<i64>,
+        span_ms: &Range<i64>,
     ) -> Result<Vec<Movement>, StoreError> {
         let select = self.dialect.sql(
             "SELECT created_at, became - COALESCE(was, 0) AS units FROM correction \
@@ -152,7 +173,7 @@ impl Store {
             .rows_in(
                 Lane::Report,
                 Plan::Any,
-                bind_period(select, activity, period_ms),
+                bind_span(select, activity, span_ms),
             )
             .await?;
         rows.iter()
@@ -167,9 +188,9 @@ impl Store {
     }
 }
 
-fn bind_period(statement: Statement, activity: Uuid, period_ms: &Range<i64>) -> Statement {
+fn bind_span(statement: Statement, activity: Uuid, span_ms: &Range<i64>) -> Statement {
     statement
         .bind(activity.to_string())
-        .bind(period_ms.start)
-        .bind(period_ms.end)
+        .bind(span_ms.start)
+        .bind(span_ms.end)
 }

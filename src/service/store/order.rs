@@ -13,10 +13,11 @@ use uuid::Uuid;
 
 use super::claim::{ClaimOrder, DueRows};
 use super::page::{Direction, TimeList, TimePage};
+use super::rehearsal::IS_REAL;
 use super::settings::READER_VERSION;
-use super::{Decoder, Lane, Plan, Store, json, parse, time, time_or_null};
+use super::{Decoder, Dialect, Lane, Plan, Store, json, parse, time, time_or_null};
 use crate::domain::activity::UserId;
-use crate::domain::order::{Order, OrderId};
+use crate::domain::order::{Order, OrderId, OrderState};
 use crate::store::StoreError;
 
 const BUYER: Decoder<(Timestamp, Uuid, UserId)> = Decoder {
@@ -38,8 +39,46 @@ const EXPIRY_LEASE_MS: i64 = 10_000;
 /// The filter of an order list.
 #[derive(Debug, Clone, Copy)]
 pub enum OrdersOf<'a> {
-    Activity(Uuid),
+    /// The orders of an activity, or only those in one state.
+    Activity(Uuid, Option<OrderState>),
+    /// A user's orders in all activities but rehearsals.
     User(&'a UserId),
+}
+
+/// The entries of an index that a list consists of.
+struct IndexRange {
+    /// The name of the index, after that of its table.
+    index: &'static str,
+    column: &'static str,
+    key: String,
+    filter: String,
+}
+
+impl OrdersOf<'_> {
+    /// Returns where one of the [`TABLES`] has the list's orders, unless it has none.
+    fn range_in(self, table: &str, dialect: Dialect) -> Option<IndexRange> {
+        let range = |index, column, key: &dyn Display, filter: &str| IndexRange {
+            index,
+            column,
+            key: key.to_string(),
+            filter: filter.to_string(),
+        };
+        let has_any_state = table == TABLES[0];
+        Some(match self {
+            Self::User(user) => range("user", "user_id", user, IS_REAL),
+            Self::Activity(id, Some(state)) if has_any_state && dialect.is_mysql_family() => {
+                range("status", "activity_id", &id, &format!("state = '{state}'"))
+            }
+            Self::Activity(id, Some(state)) if has_any_state => {
+                let key = format!("{id} {state}");
+                range("status", "activity_id || ' ' || state", &key, "TRUE")
+            }
+            Self::Activity(id, None | Some(OrderState::Rejected)) => {
+                range("created", "activity_id", &id, "TRUE")
+            }
+            Self::Activity(_, Some(_)) => return None,
+        })
+    }
 }
 
 impl Store {
@@ -73,7 +112,13 @@ impl Store {
         let orders = ids
             .iter()
             .map(|id| rows.get(id).map(|row| self.decode(&ORDER, row)));
-        Ok(orders.map(Option::transpose).collect())
+        let mut orders = Vec::from_iter(orders.map(Option::transpose));
+        self.add_payments(
+            Lane::Shared,
+            orders.iter_mut().flatten().flatten().collect(),
+        )
+        .await?;
+        Ok(orders)
     }
 
     /// Returns the readable orders among `ids`, which must not be empty, without the tombstones.
@@ -84,7 +129,9 @@ impl Store {
     ) -> Result<Vec<Order>, StoreError> {
         let purchases: Vec<Uuid> = ids.iter().map(|id| id.purchase).collect();
         let rows = self.rows_by_id(lane, "orders", &purchases).await?;
-        Ok(Vec::from_iter(self.decode_readable(&ORDER, &rows)))
+        let mut orders = self.decode_readable(&ORDER, &rows);
+        self.add_payments(lane, orders.iter_mut().collect()).await?;
+        Ok(orders)
     }
 
     /// Reads rows of one of the [`TABLES`]. `purchases` must not be empty.
@@ -110,36 +157,38 @@ impl Store {
         before: Option<(Timestamp, Uuid)>,
         limit: i64,
     ) -> Result<Vec<Order>, StoreError> {
-        let (column, index, key) = match of {
-            OrdersOf::Activity(id) => ("activity_id", "created", id.to_string()),
-            OrdersOf::User(user) => ("user_id", "user", user.to_string()),
-        };
         let start = before.unwrap_or((Timestamp::MAX, Uuid::max()));
-        let page = page_after(key, start, limit);
-
         let mut orders = Vec::new();
         for table in TABLES {
+            let Some(range) = of.range_in(table, self.dialect) else {
+                continue;
+            };
             let list = TimeList {
                 columns: COLUMNS,
                 table: &self
                     .dialect
-                    .through_index(table, &format!("{table}_{index}")),
-                key: column,
-                filter: "TRUE",
+                    .through_index(table, &format!("{table}_{}", range.index)),
+                key: range.column,
+                filter: &range.filter,
                 time: "created_at",
                 direction: Direction::NewestFirst,
             };
+            let page = page_after(range.key, start, limit);
             orders.extend(
                 self.read_time_page(Lane::Report, Plan::IndexOrder, &ORDER, &list, &page)
                     .await?,
             );
         }
-        Ok(first_by_key(orders, limit, |order| {
+
+        let mut orders = first_by_key(orders, limit, |order| {
             Reverse((order.created_at, order.id.purchase))
-        }))
+        });
+        self.add_payments(Lane::Report, orders.iter_mut().collect())
+            .await?;
+        Ok(orders)
     }
 
-    /// Returns up to `limit` orders whose purchase id starts with `prefix`.
+    /// Returns up to `limit` orders of real sales whose purchase id starts with `prefix`.
     pub(crate) async fn orders_by_prefix(
         &self,
         prefix: &str,
@@ -148,7 +197,7 @@ impl Store {
         let mut orders = Vec::new();
         for table in TABLES {
             let select = format!(
-                "SELECT {COLUMNS} FROM {table} WHERE id >= ? AND id < ? ORDER BY id LIMIT ?"
+                "SELECT {COLUMNS} FROM {table} WHERE id >= ? AND id < ? AND {IS_REAL} ORDER BY id LIMIT ?"
             );
             let select = self.dialect.sql(&select).bind(prefix.to_string());
             // `~` sorts after every character of a UUID.
@@ -161,7 +210,10 @@ impl Store {
                 .await?;
             orders.extend(self.decode_readable(&ORDER, &rows));
         }
-        Ok(first_by_key(orders, limit, |order| order.id.purchase))
+        let mut orders = first_by_key(orders, limit, |order| order.id.purchase);
+        self.add_payments(Lane::Report, orders.iter_mut().collect())
+            .await?;
+        Ok(orders)
     }
 
     /// Leases overdue orders that belong to none of the `skipped` activities. Any that are not
@@ -275,5 +327,8 @@ fn decode_order(row: &AnyRow) -> Result<Order, sqlx::Error> {
         created_at: time(row, "created_at")?,
         pay_deadline: time_or_null(row, "pay_deadline")?,
         closed_at: time_or_null(row, "closed_at")?,
+        paid_at: None,
+        provider: None,
+        provider_txn: None,
     })
 }

@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::claim::{ClaimOrder, DueRows};
 use super::event::{EventIds, EventRow};
+use super::rehearsal::NEVER_DUE;
 use super::{
     Decoder, Lane, Plan, Store, Template, Tx, bind_all, parse, placeholders, text, to_json,
 };
@@ -191,14 +192,14 @@ impl Store {
     pub(crate) async fn count_events(&self) -> Result<(i64, i64), StoreError> {
         let count = |which| {
             format!(
-                "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at IS {which} LIMIT \
+                "(SELECT COUNT(*) FROM (SELECT 1 FROM outbox WHERE next_at {which} LIMIT \
                  100000) AS counted)"
             )
         };
         let select = format!(
             "SELECT {} AS waiting, {} AS dead",
-            count("NOT NULL"),
-            count("NULL")
+            count(format!("< {NEVER_DUE}")),
+            count("IS NULL".to_string())
         );
         let rows = self.rows(self.dialect.sql(&select)).await?;
         let row = rows.first().ok_or(StoreError::Internal)?;
@@ -312,21 +313,22 @@ impl Store {
 }
 
 impl Tx {
-    /// Inserts an event for each order's current state. `at` defaults to its closing or creation
+    /// Inserts an event for the current state of each of one activity's orders. `at` defaults to its closing or creation
     /// time.
     pub(super) async fn insert_events(
         &mut self,
         orders: &[&Order],
         at: Option<Timestamp>,
     ) -> Result<(), StoreError> {
-        if orders.is_empty() {
+        let Some(first) = orders.first() else {
             return Ok(());
-        }
+        };
 
         static INSERT: Template = Template::new(|dialect| {
             format!(
                 "INSERT INTO outbox (id, order_id, payload, next_at) \
-                 SELECT id, order_id, payload, (SELECT {{now}}) FROM {}",
+                 SELECT id, order_id, payload, COALESCE((SELECT {NEVER_DUE} FROM activity a \
+                 WHERE a.id = ? AND is_rehearsal = 1), (SELECT {{now}})) FROM {}",
                 dialect.json_table("id text, order_id text, payload text")
             )
         });
@@ -334,9 +336,8 @@ impl Tx {
             .iter()
             .map(|order| EventRow::new(order, at))
             .collect();
-        self.execute(INSERT.sql(self.dialect).bind(to_json(&rows)))
-            .await
-            .map(drop)
+        let insert = INSERT.sql(self.dialect).bind(first.activity_id.to_string());
+        self.execute(insert.bind(to_json(&rows))).await.map(drop)
     }
 }
 

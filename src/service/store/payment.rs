@@ -1,14 +1,17 @@
 //! Stores payments and due refunds.
 
 mod deduction;
+mod of_orders;
 
 use std::collections::HashMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use sqlx::Row;
 use sqlx::any::AnyRow;
 use uuid::Uuid;
 
+use super::rehearsal::IS_REAL;
 use super::settings::check_reader_version;
 use super::{
     Decoder, Dialect, Lane, Plan, Session, Store, Template, Tx, Workload, order, parse, text, time,
@@ -86,6 +89,7 @@ struct PaymentRow<'a> {
 /// Decides payments in sequence, so that each sees the effect of those before it.
 struct PaymentBatch<'a> {
     deduct: Deduct,
+    now: Timestamp,
     orders: HashMap<OrderId, Result<Order, StoreError>>,
     recorded: HashMap<Uuid, Recorded>,
     new_payments: Vec<PaymentRow<'a>>,
@@ -138,6 +142,7 @@ impl<'a> PaymentBatch<'a> {
                 return Err(StoreError::Conflict);
             }
             order.status = Transition::Pay.target();
+            order.set_payment(request.payment.clone(), self.now);
             self.newly_paid.push(order.clone());
             PaymentOutcome::Applied
         } else {
@@ -191,11 +196,14 @@ impl Store {
         let mut batch = PaymentBatch {
             // A value that this version does not know fails each order's reader version check.
             deduct: parse(first, "deduct").unwrap_or(Deduct::OnPayment),
+            now,
             orders: orders.collect(),
             recorded: tx.recorded_payments(payments).await?,
             new_payments: Vec::new(),
             newly_paid: Vec::new(),
         };
+        tx.add_payments(batch.orders.values_mut().flatten().collect())
+            .await?;
         let results = payments
             .iter()
             .map(|payment| batch.decide(payment))
@@ -208,7 +216,7 @@ impl Store {
         Ok(results)
     }
 
-    /// Lists due refunds in ascending order of id, starting after `after`.
+    /// Lists the due refunds of real sales in ascending order of id, starting after `after`.
     pub(crate) async fn refunds(
         &self,
         after: Option<Uuid>,
@@ -225,7 +233,7 @@ impl Store {
         };
         let select = format!(
             "SELECT id, activity_id, order_id, provider, provider_txn, created_at FROM {} \
-             WHERE {rest} LIMIT ?",
+             WHERE {IS_REAL} AND {rest} LIMIT ?",
             self.dialect.through_index("payment", "payment_outcome")
         );
         let after = after.map(|id| id.to_string()).unwrap_or_default();
@@ -238,6 +246,18 @@ impl Store {
             limit,
         )
         .await
+    }
+
+    /// Counts the activity's orders that are paid, by their payments, which an index has.
+    pub(crate) async fn count_paid_orders(&self, activity: Uuid) -> Result<u64, StoreError> {
+        let select = self.dialect.sql(&format!(
+            "SELECT COUNT(*) FROM {} WHERE activity_id = ? AND outcome = 'APPLIED'",
+            self.dialect.through_index("payment", "payment_activity")
+        ));
+        let select = select.bind(activity.to_string());
+        let rows = self.rows_in(Lane::Report, Plan::Any, select).await?;
+        let count: i64 = rows.first().ok_or(StoreError::Internal)?.try_get(0)?;
+        Ok(count.unsigned_abs())
     }
 
     /// Records that a refund has been made. Repeating this has no effect.

@@ -1,7 +1,8 @@
 //! Stores the record of each sale's purchases, in one row that all processes merge their shares into.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sqlx::Row;
 use sqlx::any::AnyRow;
@@ -9,11 +10,13 @@ use uuid::Uuid;
 
 use super::{Decoder, Dialect, Lane, Plan, Store, Tx, json, parse, to_json};
 use crate::store::{Rejection, StoreError};
-use crate::tally::Tally;
+use crate::tally::{Tallies, Tally};
 
 /// A record remembers this many of the processes that wrote last.
 /// A repeated write is recognized only if fewer processes have written since its first attempt.
 const WRITERS_MAX: usize = 256;
+/// A record has the measurements of this many periods, and those of the earlier ones only in its total.
+pub(crate) const PERIODS_MAX: usize = 10;
 const INSERT: &str = "INSERT INTO activity_result (activity_id, version, record) VALUES (?, 0, ?)";
 
 const RECORD: Decoder<(Uuid, Option<StoredRecord>)> = Decoder {
@@ -33,6 +36,10 @@ pub(crate) struct Record {
     /// The last share of each process that wrote recently, oldest first.
     writers: Vec<LastShare>,
     pub tally: Tally,
+    /// The parts of `tally` by the number of their period, without timelines. Empty while only the first period
+    /// has measurements.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    periods: BTreeMap<i64, Tally>,
 }
 
 /// Identifies one write of one process.
@@ -88,7 +95,7 @@ impl Record {
     pub(crate) fn add(
         &mut self,
         share: ShareId,
-        tally: &Tally,
+        tallies: &Tallies,
         offset_ms: i64,
         active_at_ms: Option<i64>,
     ) {
@@ -105,7 +112,35 @@ impl Record {
         if self.writers.len() > WRITERS_MAX {
             self.has_gap |= self.writers.remove(0).active_at_ms.is_some();
         }
-        self.tally.merge(tally, offset_ms);
+        for (period, tally) in tallies {
+            self.add_to_period(*period, tally);
+            self.tally.merge(tally, offset_ms);
+        }
+    }
+
+    /// Measurements of an unknown period count for the latest one.
+    fn add_to_period(&mut self, period: Option<i64>, tally: &Tally) {
+        let latest = self.periods.last_key_value().map(|(number, _)| *number);
+        let period = period.or(latest).unwrap_or(0);
+        if latest.is_none() {
+            if period == 0 {
+                return;
+            }
+            self.periods.insert(0, self.tally.without_timeline());
+        }
+        let part = self.periods.entry(period).or_default();
+        part.merge(&tally.without_timeline(), 0);
+        if self.periods.len() > PERIODS_MAX {
+            self.periods.pop_first();
+        }
+    }
+
+    /// Returns the measurements of one of the last [`PERIODS_MAX`] periods.
+    pub(crate) fn of_period(&self, number: i64) -> Tally {
+        if self.periods.is_empty() && number == 0 {
+            return self.tally.without_timeline();
+        }
+        self.periods.get(&number).cloned().unwrap_or_default()
     }
 }
 
@@ -126,6 +161,33 @@ impl Store {
         let row = rows.first().ok_or(Rejection::NotFound("activity"))?;
         let (_, stored) = self.decode(&RECORD, row)?;
         Ok(stored.map(|stored| stored.record))
+    }
+
+    /// Returns what [`Self::keep_order_summary`] has stored.
+    pub(crate) async fn order_summary<T: DeserializeOwned>(
+        &self,
+        activity: Uuid,
+    ) -> Result<Option<T>, StoreError> {
+        let select = self.dialect.sql(
+            "SELECT order_summary FROM activity_result WHERE activity_id = ? AND order_summary IS NOT NULL",
+        );
+        let select = select.bind(activity.to_string());
+        let row = self.rows_in(Lane::Report, Plan::Any, select).await?.pop();
+        Ok(row.map(|row| json(&row, "order_summary")).transpose()?)
+    }
+
+    /// Stores the summary of orders that are about to be deleted. The first one stays, because a later one may
+    /// have missed orders.
+    pub(crate) async fn keep_order_summary(
+        &self,
+        activity: Uuid,
+        summary: &(impl Serialize + Sync),
+    ) -> Result<(), StoreError> {
+        let update = self.dialect.sql(
+            "UPDATE activity_result SET order_summary = ? WHERE activity_id = ? AND order_summary IS NULL",
+        );
+        let update = update.bind(to_json(summary)).bind(activity.to_string());
+        self.execute(update).await.map(drop)
     }
 
     /// Returns the readable records of those `activities` that exist, and begins any that are missing.
@@ -260,6 +322,30 @@ mod tests {
     }
 
     #[test]
+    fn periods_add_up_to_the_total_until_the_oldest_are_dropped() {
+        let mut record = Record::default();
+        let mut add = |period, conflicts| {
+            let tally = Tally {
+                conflicts,
+                ..Tally::default()
+            };
+            let share = ShareId {
+                process: 1,
+                sequence: conflicts,
+            };
+            record.add(share, &Tallies::from([(period, tally)]), 0, None);
+            let parts = [0, 1].map(|number| record.of_period(number).conflicts);
+            (record.tally.conflicts, parts, record.periods.len())
+        };
+        assert_eq!(add(Some(0), 1), (1, [1, 0], 0));
+        assert_eq!(add(Some(1), 2), (3, [1, 2], 2));
+        assert_eq!(add(Some(0), 4), (7, [5, 2], 2));
+        assert_eq!(add(None, 8), (15, [5, 10], 2));
+        let last = (2..100).map(|period| add(Some(period), 1)).last();
+        assert_eq!(last, Some((113, [0, 0], PERIODS_MAX)));
+    }
+
+    #[test]
     fn restarts_are_counted_without_growing_the_record() {
         let mut record = Record::default();
         let survivor = |sequence| ShareId {
@@ -272,8 +358,8 @@ mod tests {
                 process,
                 sequence: 1,
             };
-            record.add(share, &Tally::default(), 0, None);
-            record.add(survivor(process), &Tally::default(), 0, None);
+            record.add(share, &Tallies::new(), 0, None);
+            record.add(survivor(process), &Tallies::new(), 0, None);
             sizes.push(to_json(&record).len());
         }
         assert_eq!(record.processes, 2_001);

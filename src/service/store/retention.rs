@@ -26,18 +26,24 @@ impl Store {
     /// Deletes one batch of undelivered events older than `age`. Returns whether more may remain.
     pub(crate) async fn purge_events(&self, age: Duration) -> Result<bool, StoreError> {
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        let old = self
-            .dialect
-            .sql("SELECT id FROM outbox WHERE next_at < {now} - ? LIMIT ?");
-        let ids = self.keys(old.bind(age_ms).bind(DELETE_MAX)).await?;
-        if !ids.is_empty() {
-            let delete = "DELETE FROM outbox WHERE id {in_ids}";
-            let events = self
-                .execute(self.dialect.sql_with_ids(delete, &ids))
-                .await?;
+        let events = self
+            .delete_events(&format!("next_at < {{now}} - {age_ms}"))
+            .await?;
+        if events > 0 {
             tracing::info!(events, "retention deleted events that no receiver has read");
         }
-        Ok(!ids.is_empty())
+        Ok(events > 0)
+    }
+
+    /// Deletes one batch of the events that meet `condition`, and returns their number.
+    pub(super) async fn delete_events(&self, condition: &str) -> Result<u64, StoreError> {
+        let select = format!("SELECT id FROM outbox WHERE {condition} LIMIT {DELETE_MAX}");
+        let ids = self.keys(self.dialect.sql(&select)).await?;
+        if ids.is_empty() {
+            return Ok(0);
+        }
+        let delete = "DELETE FROM outbox WHERE id {in_ids}";
+        self.execute(self.dialect.sql_with_ids(delete, &ids)).await
     }
 
     /// Returns some of the activities that were settled more than `age` ago, and have no unpaid order,
@@ -63,7 +69,34 @@ impl Store {
     /// Deletes a batch from the first large table that has rows of the activity, or else the
     /// activity itself.
     pub(crate) async fn purge_batch(&self, id: Uuid) -> Result<(), StoreError> {
-        for (table, key) in LARGE_TABLES {
+        if self.delete_batch(id, &LARGE_TABLES).await? {
+            return Ok(());
+        }
+
+        let mut tx = self.begin().await?;
+        for (table, column) in [
+            ("activity_period", "activity_id"),
+            ("activity_result", "activity_id"),
+            ("stock_bucket", "activity_id"),
+            ("activity_sku", "activity_id"),
+            ("activity", "id"),
+        ] {
+            let delete = format!("DELETE FROM {table} WHERE {column} = ?");
+            tx.execute(self.dialect.sql(&delete).bind(id.to_string()))
+                .await?;
+        }
+        tx.commit().await?;
+        tracing::info!(activity = %id, "retention deleted the activity");
+        Ok(())
+    }
+
+    /// Deletes a batch from the first of `tables` that has rows of the activity. Returns whether any has.
+    pub(super) async fn delete_batch(
+        &self,
+        id: Uuid,
+        tables: &[(&str, &str)],
+    ) -> Result<bool, StoreError> {
+        for &(table, key) in tables {
             let select = format!("SELECT {key} AS id FROM {table} WHERE activity_id = ? LIMIT ?");
             let select = self
                 .dialect
@@ -86,23 +119,9 @@ impl Store {
                 .execute(self.dialect.sql_with_ids(&delete, &keys))
                 .await?;
             tracing::info!(activity = %id, table, rows, "retention deleted rows");
-            return Ok(());
+            return Ok(true);
         }
-
-        let mut tx = self.begin().await?;
-        for (table, column) in [
-            ("activity_result", "activity_id"),
-            ("stock_bucket", "activity_id"),
-            ("activity_sku", "activity_id"),
-            ("activity", "id"),
-        ] {
-            let delete = format!("DELETE FROM {table} WHERE {column} = ?");
-            tx.execute(self.dialect.sql(&delete).bind(id.to_string()))
-                .await?;
-        }
-        tx.commit().await?;
-        tracing::info!(activity = %id, "retention deleted the activity");
-        Ok(())
+        Ok(false)
     }
 
     /// Returns the column `id` of the rows to delete. It is a statement of its own, because MariaDB would

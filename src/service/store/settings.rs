@@ -11,8 +11,8 @@ use sqlx::any::AnyRow;
 use uuid::Uuid;
 
 use crate::domain::activity::{
-    Activity, Booking, Deduct, GateKind, Guard, LockScope, LockTerms, Rate, RateLimits, Sku,
-    SkuStock, is_default,
+    Activity, Booking, Deduct, GateKind, Guard, LockScope, LockTerms, Period, Rate, RateLimits,
+    Sku, SkuStock, is_default,
 };
 use crate::domain::strategy::StrategyKind;
 use crate::store::{Outage, StoreError};
@@ -22,7 +22,7 @@ use crate::store::{Outage, StoreError};
 ///
 /// It is part of the admit script's text, because an older process loads that script without
 /// reconciling newer gates.
-pub(crate) const READER_VERSION: i64 = 4;
+pub(crate) const READER_VERSION: i64 = 5;
 const FIRST_READER_VERSION: i64 = 1;
 /// An older reconciler would not count the queue, and so would offer its units again.
 pub(super) const QUEUE_READER_VERSION: i64 = 2;
@@ -32,6 +32,8 @@ const ANY_SKU_READER_VERSION: i64 = 2;
 const DESIGNS_READER_VERSION: i64 = 3;
 /// An older process would use the keys and locks without their suffix.
 const KEY_SUFFIX_READER_VERSION: i64 = 4;
+/// An older process does not check the period, and knows neither rehearsals nor the limit of a SKU.
+pub(super) const PERIODS_READER_VERSION: i64 = 5;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -58,6 +60,12 @@ pub(super) struct Settings {
     buckets: Option<i64>,
     #[serde(default, skip_serializing_if = "is_default")]
     deduct: Deduct,
+    #[serde(default, skip_serializing_if = "is_default")]
+    rehearsal: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    period_number: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    period_began_at: Option<Timestamp>,
     /// This has a column of its own, because jobs read it without the other settings.
     #[serde(skip)]
     key_suffix: String,
@@ -93,6 +101,8 @@ struct LockSettings {
 struct InitialStock {
     sku: Sku,
     stock: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    units_per_user_max: Option<i64>,
 }
 
 impl Settings {
@@ -120,8 +130,12 @@ impl Settings {
             gate,
             buckets,
             deduct,
+            rehearsal,
+            period_number,
+            period_began_at: _,
             key_suffix,
         } = self;
+        let has_sku_limits = skus.iter().any(|line| line.units_per_user_max.is_some());
         let has_sku_locks = lock.as_ref().is_some_and(|lock| !is_default(&lock.scope));
 
         [
@@ -136,6 +150,9 @@ impl Settings {
             (buckets.is_some(), DESIGNS_READER_VERSION),
             (!is_default(deduct), DESIGNS_READER_VERSION),
             (!key_suffix.is_empty(), KEY_SUFFIX_READER_VERSION),
+            (has_sku_limits, PERIODS_READER_VERSION),
+            (*rehearsal, PERIODS_READER_VERSION),
+            (*period_number > 0, PERIODS_READER_VERSION),
         ]
         .into_iter()
         .filter_map(|(is_used, version)| is_used.then_some(version))
@@ -202,7 +219,9 @@ impl From<Activity> for Settings {
             gate,
             buckets,
             deduct,
+            rehearsal,
             key_suffix,
+            period,
         } = activity;
         Self {
             id,
@@ -223,7 +242,17 @@ impl From<Activity> for Settings {
             ),
             skus: skus
                 .into_iter()
-                .map(|SkuStock { sku, stock }| InitialStock { sku, stock })
+                .map(
+                    |SkuStock {
+                         sku,
+                         stock,
+                         units_per_user_max,
+                     }| InitialStock {
+                        sku,
+                        stock,
+                        units_per_user_max,
+                    },
+                )
                 .collect(),
             opens_at,
             closes_at,
@@ -240,6 +269,9 @@ impl From<Activity> for Settings {
             gate,
             buckets,
             deduct,
+            rehearsal,
+            period_number: period.number,
+            period_began_at: period.began_at,
             key_suffix,
         }
     }
@@ -268,7 +300,17 @@ impl From<Settings> for Activity {
             skus: stored
                 .skus
                 .into_iter()
-                .map(|InitialStock { sku, stock }| SkuStock { sku, stock })
+                .map(
+                    |InitialStock {
+                         sku,
+                         stock,
+                         units_per_user_max,
+                     }| SkuStock {
+                        sku,
+                        stock,
+                        units_per_user_max,
+                    },
+                )
                 .collect(),
             opens_at: stored.opens_at,
             closes_at: stored.closes_at,
@@ -285,7 +327,12 @@ impl From<Settings> for Activity {
             gate: stored.gate,
             buckets: stored.buckets,
             deduct: stored.deduct,
+            rehearsal: stored.rehearsal,
             key_suffix: stored.key_suffix,
+            period: Period {
+                number: stored.period_number,
+                began_at: stored.period_began_at,
+            },
         }
     }
 }

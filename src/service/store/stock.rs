@@ -14,7 +14,7 @@ use super::tag::{LOCK_STOCK, READ_STOCK, READ_VERSION, WRITE_STOCK};
 use super::{
     Decoder, Dialect, Lane, Plan, Session, Store, Template, Tx, bind_all, parse, placeholders, time,
 };
-use crate::domain::activity::{ActivityState, Deduct, Phase, Sku};
+use crate::domain::activity::{Activity, ActivityState, Deduct, Phase, Sku};
 use crate::domain::busy::BusyCause;
 use crate::domain::order::{Line, Transition};
 use crate::metric;
@@ -22,7 +22,7 @@ use crate::store::{Rejection, StoreError};
 use crate::tally::count_rejected_write;
 
 pub(super) const COLUMNS: &str = "state, opens_at, closes_at, min_reader_version, {now} AS now_ms, sku, \
-    total, fence_generation, fence";
+    total, period_number, fence_generation, fence";
 
 static READ: Template = Template::new(|_| select_stock(READ_STOCK, ""));
 static LOCK: Template = Template::new(|dialect| select_stock(LOCK_STOCK, &dialect.for_update("s")));
@@ -67,6 +67,8 @@ pub struct Stock {
     pub asked_at: Instant,
     pub skus: BTreeMap<Sku, Units>,
     pub fence: Fence,
+    /// The number of the activity's current period.
+    pub period: i64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,6 +107,14 @@ impl Stock {
                 units.left += transition.stock_effect(line.quantity, deduct);
             }
         }
+    }
+
+    /// Fails unless the activity is in the period whose settings the caller has.
+    pub(crate) fn check_period(&self, number: i64) -> Result<(), Rejection> {
+        if self.period != number {
+            return Err(Rejection::Changed);
+        }
+        Ok(())
     }
 
     /// Fails unless the activity is open.
@@ -249,14 +259,14 @@ impl Tx {
         }
     }
 
-    /// Returns a SKU's available stock and its version.
+    /// Returns a SKU's available stock and its version, after [`Self::write`].
     pub(crate) async fn stock_version(
         &mut self,
         activity: Uuid,
         sku: &Sku,
     ) -> Result<(i64, i64), StoreError> {
         let select = &format!(
-            "{READ_VERSION} SELECT available, version FROM activity_sku \
+            "{READ_VERSION} SELECT available, version, period_number FROM activity_sku \
              WHERE activity_id = ? AND sku = ?"
         );
         let select = self
@@ -266,6 +276,9 @@ impl Tx {
             .bind(sku.to_string());
         let rows = self.rows(select).await?;
         let row = rows.first().ok_or(StoreError::Internal)?;
+        if self.period != Some(row.try_get("period_number")?) {
+            return Err(Rejection::Changed.into());
+        }
         Ok((row.try_get("available")?, row.try_get("version")?))
     }
 
@@ -347,15 +360,28 @@ impl Tx {
             .await
     }
 
-    /// Returns the condition of a booking's write: that the activity has not been paused or closed
-    /// since the read.
-    pub(super) fn still_sells(&self) -> &'static str {
-        if !self.is_sale {
+    /// Makes the transaction's writes depend on `stock`, which must be of the activity's period.
+    pub(super) fn rely_on(&mut self, activity: &Activity, stock: &Stock) -> Result<(), Rejection> {
+        stock.check_period(activity.period.number)?;
+        self.period = Some(stock.period);
+        // Orders carry the time of the stock read, so the transaction's deadline counts from then.
+        self.begun = self.begun.min(stock.asked_at);
+        Ok(())
+    }
+
+    /// Returns what every write of a count requires: that the activity has not been changed since the read and,
+    /// for a booking, that it has not been paused or closed.
+    pub(super) fn write_condition(&self) -> String {
+        let sells = if !self.is_sale {
             ""
         } else if self.ignores_closing_time {
             "AND sells_until > 0"
         } else {
             "AND sells_until > {now}"
+        };
+        match self.period {
+            Some(number) => format!("AND period_number = {number} {sells}"),
+            None => sells.to_string(),
         }
     }
 
@@ -369,10 +395,10 @@ impl Tx {
         activity: Uuid,
         sku: &Sku,
     ) -> Result<bool, StoreError> {
-        let sells = self.still_sells();
+        let is_unchanged = self.write_condition();
         let update = self.dialect.sql(&format!(
             "{WRITE_STOCK} UPDATE activity_sku SET available = {available}, version = version + 1 \
-             WHERE activity_id = ? AND sku = ? AND {condition} {sells}"
+             WHERE activity_id = ? AND sku = ? AND {condition} {is_unchanged}"
         ));
         let update = update
             .bind(units)
@@ -411,6 +437,7 @@ pub(super) fn decode_stock(rows: &[AnyRow], asked_at: Instant) -> Result<Stock, 
             generation: first.try_get("fence_generation")?,
             token: first.try_get("fence")?,
         },
+        period: first.try_get("period_number")?,
     };
     for row in rows {
         stock.skus.insert(parse(row, "sku")?, decode_units(row)?);

@@ -46,6 +46,8 @@ pub struct Tx {
     pub(super) release: Option<&'static str>,
     /// Whether the transaction books orders, which requires the activity to be open.
     pub(super) is_sale: bool,
+    /// The period in which the transaction has read the stock that it changes.
+    pub(super) period: Option<i64>,
     pub(super) kind: WriteKind,
     /// Whether the transaction changes a row. An empty one commits even on a full disk.
     pub(super) has_changes: bool,
@@ -128,6 +130,7 @@ impl Session<'_> {
             begun,
             release: None,
             is_sale: false,
+            period: None,
             kind: self.write_kind(),
             has_changes: false,
             ignores_closing_time: self.ignores_closing_time,

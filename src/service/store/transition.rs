@@ -94,8 +94,7 @@ impl Tx {
         change: &Change<'_>,
         stock: &Stock,
     ) -> Result<Written, StoreError> {
-        // Orders carry the time of the stock read, so the transaction's deadline counts from then.
-        self.begun = self.begun.min(stock.asked_at);
+        self.rely_on(activity, stock)?;
         match change {
             Change::Book(purchases) => {
                 let batch = self.allocate(activity, purchases, stock)?;
@@ -271,6 +270,7 @@ impl Tx {
             .iter()
             .map(ORDER.decode)
             .collect::<Result<Vec<_>, _>>()?;
+        self.add_payments(closed.iter_mut().collect()).await?;
         for order in &mut closed {
             order.close(reason, now);
         }

@@ -93,7 +93,7 @@ fn suits_one_bucket(activity: &Activity, change: &Change<'_>, stock: &Stock) -> 
             .filter(|line| &line.sku == sku)
             .map(|line| line.quantity)
             .sum();
-        units * activity.buckets.unwrap_or(1) <= stock.left_of(sku)
+        units * activity.bucket_count() <= stock.left_of(sku)
     };
     stock.check_open().is_ok() && change.skus().into_iter().all(fits)
 }

@@ -122,7 +122,7 @@ async fn read(
 ) -> Result<StockRead, StoreError> {
     session.claim_tickets(BusyCause::LockWait)?;
     match activity.guard.unwrap_or_default() {
-        Guard::Fence => fence_and_read(session, FencedRows::all(activity.id), lock).await,
+        Guard::Fence => fence_and_read(session, FencedRows::all(activity), lock).await,
         Guard::None | Guard::Lease => Ok(StockRead {
             stock: session.stock(activity.id).await?,
             write: StockWrite::Absolute,

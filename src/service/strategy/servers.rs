@@ -9,7 +9,7 @@ use super::instruments::Instruments;
 use super::rslock::Rslock;
 use crate::diagnosis::Monitor;
 use crate::domain::error::Refusal;
-use crate::domain::strategy::StrategyKind;
+use crate::domain::strategy::{Server, StrategyKind};
 use crate::gate::{Redis, ReplicaSet, ReplicaSets};
 use crate::redis_health::AllRedis;
 use crate::sink::Sink;
@@ -86,6 +86,29 @@ impl Servers {
                 Err(cluster.refuse_advisory_locks().into())
             }
             Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Returns whether enough nodes of `server` have responded to their last probe, which repeats every 10 s.
+    pub(crate) fn is_up(&self, server: Server) -> bool {
+        let responses = self.monitor_of(server).responses(server.flag());
+        let up = responses.iter().filter(|responds| **responds).count();
+        match server {
+            Server::Redlock => up > responses.len() / 2,
+            Server::Redis | Server::Zookeeper | Server::Etcd => up > 0,
+        }
+    }
+
+    /// Does what [`Self::is_up`] does, after a new probe.
+    pub(crate) async fn probe(&self, server: Server) -> bool {
+        self.monitor_of(server).probe(server.flag()).await;
+        self.is_up(server)
+    }
+
+    fn monitor_of(&self, server: Server) -> &Monitor {
+        match server {
+            Server::Redis | Server::Redlock => &self.all_redis.monitor,
+            Server::Zookeeper | Server::Etcd => &self.monitor,
         }
     }
 

@@ -39,6 +39,10 @@ pub(super) type Winners = HashMap<String, String>;
 
 /// The result of a purchase in the database.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost every order an allocation"
+)]
 pub(super) enum Outcome {
     Created(Order),
     /// The order exists, or its user has another.

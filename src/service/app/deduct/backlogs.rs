@@ -90,6 +90,9 @@ impl App {
         };
         backlog.is_recorded.store(activity.has_backlog, SeqCst);
         let status = async {
+            if activity.is_draining {
+                self.advance_draining(activity.id).await?;
+            }
             backlog.queue.close_at(activity.closes_at).await?;
             let depth = backlog.depth().await?;
             let oldest = backlog.queue.oldest(1).await?;
@@ -154,7 +157,7 @@ impl App {
     ) -> Result<Vec<Order>, Refusal> {
         let mut ids = Vec::new();
         for sale in lock(&self.queued_sales).iter() {
-            if let Some(backlog) = sale.backlog() {
+            if let Some(backlog) = sale.backlog().filter(|_| !sale.activity.rehearsal) {
                 ids.extend_from_slice(&lock(&backlog.stuck));
             }
         }

@@ -152,7 +152,7 @@ impl Consumer {
             };
 
             match (remedy(&error), part) {
-                _ if self.tasks.is_closed() => return Err(error.into()),
+                _ if self.tasks.is_closed() || self.sale.is_outdated() => return Err(error.into()),
                 (Remedy::Wait, _) => {
                     parts.push(part);
                     sleep(RETRY_DELAY).await;

@@ -72,6 +72,10 @@ impl StockTrend {
         unavailable_sku(purchase, &self.latest).is_some()
     }
 
+    pub(super) fn has_opened(&self) -> bool {
+        self.latest.now >= self.latest.opens_at
+    }
+
     /// Returns the time until the activity closes, by the database's clock.
     pub(crate) fn closes_in(&self, now: Instant) -> Duration {
         let stock = &self.latest;

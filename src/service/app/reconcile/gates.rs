@@ -13,7 +13,7 @@ use super::{CONCURRENCY, GATE_JOB};
 use crate::app::deduct::consumer::BATCH_SIZE;
 use crate::app::sale::OpenSale;
 use crate::app::stalls::Work;
-use crate::app::{App, lock};
+use crate::app::{App, CHANGE_STRATEGY, lock};
 use crate::domain::error::Refusal;
 use crate::domain::order::NewOrder;
 use crate::gate::{self, Gate, OrderStream, Reconciled};
@@ -56,7 +56,9 @@ impl App {
             .for_each_concurrent(CONCURRENCY, |shard| self.reconcile_shard(shard))
             .await;
 
-        metrics::gauge!(metric::GATES_NOT_READY).set(lock(&self.gate_alarms).len() as f64);
+        let mut failing = Vec::from_iter(lock(&self.gate_alarms).keys().copied());
+        failing.retain(|id| !self.is_rehearsal(*id));
+        metrics::gauge!(metric::GATES_NOT_READY).set(failing.len() as f64);
         Ok(false)
     }
 
@@ -129,7 +131,10 @@ impl App {
             alarms.remove(&activity);
             return;
         };
-        let alarm = format!("the gate is not ready: {error}");
+        let mut alarm = format!("the gate is not ready: {error}");
+        if matches!(error, Refusal::Unavailable { server: "Redis" }) {
+            alarm += &format!(". To continue without Redis, {CHANGE_STRATEGY}");
+        }
         if alarms.insert(activity, alarm.clone()).as_ref() != Some(&alarm) {
             tracing::error!(%activity, "{alarm}");
         }

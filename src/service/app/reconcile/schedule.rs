@@ -90,6 +90,7 @@ mod tests {
             id: uuid::Uuid::nil(),
             strategy: StrategyKind::DbVersion,
             is_over,
+            is_rehearsal: false,
             version,
             available: 0,
         };

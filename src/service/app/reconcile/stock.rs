@@ -51,6 +51,8 @@ impl App {
     pub(crate) async fn check_stocks(&self) -> Result<bool, Refusal> {
         let activities = self.store.watched().await?;
         let ids: HashSet<Uuid> = activities.iter().map(|activity| activity.id).collect();
+        let rehearsals = activities.iter().filter(|activity| activity.is_rehearsal);
+        *lock(&self.watched_rehearsals) = rehearsals.map(|activity| activity.id).collect();
         lock(&self.audits).retain(|id, _| ids.contains(id));
         self.stalls.retain(AUDIT_JOB, |id| ids.contains(&id));
         let gated = self.store.watched_with_gate().await?;

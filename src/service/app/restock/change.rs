@@ -1,4 +1,4 @@
-//! Changes to an activity's name, stock and times.
+//! Applies a change to an activity in up to three steps: its settings, its stock, and its name and times.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::app::App;
 use crate::app::sale::OpenSale;
+use crate::app::{App, SettingsRequest};
 use crate::domain::activity::{Sku, is_units};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
@@ -26,6 +26,7 @@ pub(crate) struct ChangeRequest {
     /// The units to add to each SKU. A negative number removes units.
     pub units: BTreeMap<Sku, i64>,
     pub times: NewTimes,
+    pub settings: SettingsRequest,
 }
 
 impl ChangeRequest {
@@ -36,7 +37,46 @@ impl ChangeRequest {
         let mut parts = vec![json!(self.units), json!(closes_at)];
         parts.extend(self.times.opens_at.map(|at| json!(at.as_millisecond())));
         parts.extend(self.name.as_ref().map(|name| json!({"name": name})));
+        if !self.settings.change.is_empty() {
+            let mut settings = json!(self.settings.change);
+            settings["discard_backlog"] = json!(self.settings.discards_backlog.then_some(true));
+            if let Some(fields) = settings.as_object_mut() {
+                fields.retain(|_, value| !value.is_null());
+                fields.sort_keys();
+            }
+            parts.push(settings);
+        }
         json!(parts).to_string()
+    }
+
+    /// Returns `units`, and the differences that give the existing SKUs in `skus` their new totals. `added` is
+    /// what an earlier attempt of this request has changed.
+    fn stock_changes(
+        &self,
+        stock: &Stock,
+        added: &BTreeMap<Sku, i64>,
+    ) -> Result<BTreeMap<Sku, i64>, Refusal> {
+        let mut changes = self.units.clone();
+        for (index, line) in self.settings.change.skus.iter().flatten().enumerate() {
+            let invalid = |why| Refusal::invalid_field(&format!("/skus/{index}/stock"), why);
+            if changes.contains_key(&line.sku) {
+                return Err(invalid("a SKU in skus must not also be in add or remove"));
+            }
+            let difference = match (added.get(&line.sku), stock.skus.get(&line.sku)) {
+                (Some(added), _) => *added,
+                (None, Some(units)) if units.total != line.stock && stock.now >= stock.opens_at => {
+                    return Err(invalid(
+                        "after the opening, change the stock with add or remove",
+                    ));
+                }
+                (None, Some(units)) => line.stock.saturating_sub(units.total),
+                (None, None) => 0,
+            };
+            if difference != 0 {
+                changes.insert(line.sku.clone(), difference);
+            }
+        }
+        Ok(changes)
     }
 }
 
@@ -49,7 +89,6 @@ impl App {
         request: &ChangeRequest,
         key: &str,
     ) -> Result<(), Refusal> {
-        let units = &request.units;
         let change = ChangeKey {
             activity: id,
             id: Uuid::new_v5(&id, key.as_bytes()),
@@ -62,10 +101,15 @@ impl App {
         let added = self.added_with_key(id, &stock, key).await?;
         let name = request.name.as_deref();
         let times = moved_times(request.times, &stock);
-        match self.store.change_progress(change).await? {
-            ChangeProgress::Applied => return Ok(()),
-            ChangeProgress::Started => {}
+        let progress = self.store.change_progress(change).await?;
+        if progress == ChangeProgress::Applied {
+            return Ok(());
+        }
+        let units = &request.stock_changes(&stock, &added)?;
+        match progress {
+            ChangeProgress::Started | ChangeProgress::Applied => {}
             ChangeProgress::New if added.is_empty() => {
+                self.check_settings(id, &request.settings).await?;
                 if !units.is_empty() {
                     check_units(units, &stock)?;
                 }
@@ -73,7 +117,9 @@ impl App {
                 if let Some(name) = name {
                     self.store.check_name_encoding(name).await?;
                 }
-                check_unpromised(&*self.sale(id).await?, units, &stock).await?;
+                if units.values().any(|units| *units < 0) {
+                    check_unpromised(&*self.sale(id).await?, units, &stock).await?;
+                }
                 self.store.start_change(change).await?;
             }
             // A stored key can have added stock without a record of its change.
@@ -81,7 +127,12 @@ impl App {
         }
 
         let steps = async {
-            self.add_stock(id, units, key).await?;
+            if !request.settings.change.is_empty() {
+                self.change_settings(change, &request.settings).await?;
+            }
+            if !units.is_empty() {
+                self.add_stock(id, units, key).await?;
+            }
             self.finish_change(change, name, times).await
         };
         match steps.await {
@@ -107,8 +158,10 @@ impl App {
             check_times(moved_times(times, &stock), &stock)?;
             return Err(Refusal::Conflict);
         }
-        if !times.is_empty() {
-            self.refresh_gate(&*self.sale(change.activity).await?).await;
+        if !times.is_empty()
+            && let Ok(sale) = self.sale(change.activity).await
+        {
+            self.refresh_gate(&sale).await;
         }
         Ok(())
     }
@@ -121,9 +174,9 @@ impl App {
         units: &BTreeMap<Sku, i64>,
         key: &str,
     ) -> Result<(), Refusal> {
-        let sale = self.sale(id).await?;
         let mut conflicts = 0;
         while conflicts < CONFLICTS_MAX {
+            let sale = self.sale(id).await?;
             let stock = self.store.stock(id).await?;
             let mut remaining = units.clone();
             for (sku, added) in self.added_with_key(id, &stock, key).await? {
@@ -271,7 +324,9 @@ fn check_units(units: &BTreeMap<Sku, i64>, stock: &Stock) -> Result<(), Refusal>
     for (sku, &units) in units {
         let field = if units < 0 { "remove" } else { "add" };
         let problem = match stock.skus.get(sku) {
-            None => format!("this activity does not sell {sku}"),
+            None => {
+                format!("this activity does not sell {sku}; until the opening, skus adds a product")
+            }
             Some(current) if current.left.saturating_add(units) < 0 => {
                 format!("{sku} has only {} unsold units", current.left)
             }
@@ -330,7 +385,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_without_a_name_keeps_its_released_canonical_form() {
+    fn a_request_keeps_its_released_canonical_form() {
         let mut request = ChangeRequest {
             name: None,
             units: BTreeMap::from([(Sku::try_from("tea".to_string()).unwrap(), 5)]),
@@ -338,6 +393,7 @@ mod tests {
                 opens_at: Timestamp::from_millisecond(1).ok(),
                 closes_at: None,
             },
+            settings: SettingsRequest::default(),
         };
         assert_eq!(request.canonical_form(), r#"[{"tea":5},null,1]"#);
 
@@ -345,6 +401,13 @@ mod tests {
         assert_eq!(
             request.canonical_form(),
             r#"[{"tea":5},null,1,{"name":"Tea"}]"#
+        );
+
+        request.settings.change.pay_window_s = Some(60);
+        request.settings.change.batch_max = Some(8);
+        assert_eq!(
+            request.canonical_form(),
+            r#"[{"tea":5},null,1,{"name":"Tea"},{"batch_max":8,"pay_window_s":60}]"#
         );
     }
 }

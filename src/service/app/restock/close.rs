@@ -28,7 +28,7 @@ const CONCURRENCY: usize = 64;
 const SKU_CONCURRENCY: usize = 8;
 /// The job waits this long for a batch, which then continues in the background.
 const BATCH_WAIT: Duration = Duration::from_secs(3);
-const CANCEL_ATTEMPTS: u32 = 3;
+const CANCEL_ATTEMPTS: u32 = 5;
 
 /// The last batch of an activity's overdue orders, if this process could not close it.
 #[derive(Debug)]

@@ -10,13 +10,15 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
+use super::periods::SalePeriod;
 use super::report::{Performance, possible_orders};
 use super::speed::Replay;
+use super::summary::OrderSummary;
 use crate::app::{ActivitySnapshot, App, lock};
-use crate::domain::activity::Activity;
+use crate::domain::activity::{Activity, Period};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
-use crate::store::{Lane, Record, TRANSACTION_MAX};
+use crate::store::{Lane, Record, Store, TRANSACTION_MAX};
 use crate::tally::process_time_ms;
 
 /// An order that is older than this has committed, or never will.
@@ -46,6 +48,7 @@ struct Reader {
     created_at: Instant,
     /// This differs if the activity has been deleted, and its id used again.
     opens_at: Timestamp,
+    period: Period,
     state: tokio::sync::Mutex<State>,
 }
 
@@ -91,6 +94,18 @@ impl App {
         ))
     }
 
+    /// Stores what the activity's orders add to its results, so that they can be deleted.
+    pub(in crate::app) async fn keep_results(&self, id: Uuid) -> Result<(), Refusal> {
+        let store = &self.store;
+        if store.order_summary::<OrderSummary>(id).await?.is_some() {
+            return Ok(());
+        }
+        let (activity, _) = store.activity(id).await?;
+        let periods = SalePeriod::read_all(store, &activity).await?;
+        let summary = summarize(store, &activity, Replay::start(&activity, &periods)).await?;
+        Ok(store.keep_order_summary(id, &summary).await?)
+    }
+
     /// Stores this process's counts, and reads the record. It waits briefly until that accounts for
     /// `orders`, unless it lacks some of the `settled_orders`, whose purchases have had ample time.
     async fn record_of_orders(
@@ -119,7 +134,8 @@ impl Readers {
     fn of(&self, activity: &Activity) -> Arc<Reader> {
         let mut readers = lock(&self.0);
         readers.retain(|id, reader| {
-            let is_replaced = *id == activity.id && reader.opens_at != activity.opens_at;
+            let is_replaced = *id == activity.id
+                && (reader.opens_at != activity.opens_at || reader.period != activity.period);
             !is_replaced && reader.created_at.elapsed() < REPLAY_AGE_MAX
         });
         if let Some(reader) = readers.get(&activity.id) {
@@ -134,6 +150,7 @@ impl Readers {
         let reader = Arc::new(Reader {
             created_at: Instant::now(),
             opens_at: activity.opens_at,
+            period: activity.period,
             state: tokio::sync::Mutex::default(),
         });
         readers.insert(activity.id, Arc::clone(&reader));
@@ -151,18 +168,23 @@ impl State {
         let store = &app.store;
         let now = store.now_in(Lane::Report).await?;
         self.follow_clock(now);
-        let settled = self.settled.get_or_insert_with(|| Replay::start(activity));
+        let periods = SalePeriod::read_all(store, activity).await?;
+        let settled = (self.settled).get_or_insert_with(|| Replay::start(activity, &periods));
         settled
             .advance(store, activity, (now - SETTLING_TIME).as_millisecond())
             .await?;
 
         let replaying_from = Instant::now();
-        let mut replay = settled.clone();
-        replay.advance(store, activity, i64::MAX).await?;
+        let mut summary = summarize(store, activity, settled.clone()).await?;
         let excess = replaying_from.elapsed().saturating_sub(QUICK_REPLAY);
+        // This is read last, because the deletion of the orders may have begun during their replay.
+        if activity.rehearsal {
+            summary = store.order_summary(activity.id).await?.unwrap_or(summary);
+        }
 
-        let record = app.record_of_orders(activity.id, replay.orders, settled.orders);
-        let performance = Performance::new(activity, now, record.await?, replay);
+        let settled_orders = settled.summary.whole.orders;
+        let record = app.record_of_orders(activity.id, summary.whole.orders, settled_orders);
+        let performance = Performance::new(activity, &periods, now, record.await?, summary);
         let last = self.last.insert(LastRead {
             reuse_until: started_at + (excess * REUSE_FACTOR).min(REUSE_MAX),
             performance,
@@ -180,4 +202,19 @@ impl State {
         }
         *earlier_ms = offset_ms.max(*earlier_ms);
     }
+}
+
+/// Continues `replay` up to now.
+async fn summarize(
+    store: &Store,
+    activity: &Activity,
+    mut replay: Replay,
+) -> Result<OrderSummary, Refusal> {
+    // These are counted first, so that the replay includes their booking.
+    let paid = store.count_paid_orders(activity.id).await?;
+    replay.advance(store, activity, i64::MAX).await?;
+    Ok(OrderSummary {
+        paid,
+        ..replay.summary
+    })
 }

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::speed::Replay;
-use crate::domain::activity::{Activity, Booking, Guard};
+use super::periods::SalePeriod;
+use super::summary::OrderSummary;
+use crate::domain::activity::{Activity, Booking, Deduct, GateKind, Guard, LockTerms};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::{ProblemType, Refusal};
+use crate::domain::order::{CloseReason, REFUND_REASON, SOLD_OUT_REASON};
 use crate::domain::outcome::PurchaseOutcome;
-use crate::domain::strategy::Family;
+use crate::domain::strategy::{Family, StrategyKind};
 use crate::store::Record;
 use crate::tally::{Distribution, Responses, Tally, Timeline};
 
@@ -37,6 +39,55 @@ pub(crate) struct Performance {
     speed: Speed,
     #[serde(skip_serializing_if = "Option::is_none")]
     contention: Option<Contention>,
+    orders: OrderCounts,
+    /// The last ten periods, oldest first. Absent unless the strategy or its settings have changed since the opening.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    periods: Vec<PeriodResults>,
+}
+
+/// What has become of the booked orders.
+#[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
+struct OrderCounts {
+    pending_payment: u64,
+    /// The orders that are paid, and not refunded.
+    paid: u64,
+    expired: u64,
+    cancelled: u64,
+    refunded: u64,
+    /// The orders whose payment found no stock. Present only with `deduct: on-payment`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sold_out: Option<u64>,
+}
+
+/// How a sale has served its buyers under one strategy. A purchase counts for the period that has decided it.
+#[derive(Debug, Clone, Serialize, utoipa::ToSchema)]
+struct PeriodResults {
+    /// The time of the change that began the period, or the opening.
+    #[serde(with = "crate::domain::time")]
+    began_at: Timestamp,
+    /// Absent for the current period.
+    #[serde(
+        skip_serializing_if = "Option::is_none",
+        with = "crate::domain::time::optional"
+    )]
+    ended_at: Option<Timestamp>,
+    strategy: StrategyKind,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    guard: Option<Guard>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock: Option<LockTerms>,
+    booking: Booking,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gate: Option<GateKind>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    buckets: Option<i64>,
+    batch_max: i64,
+    /// The orders that were booked in the period.
+    orders: u64,
+    peak_orders_per_s: u64,
+    purchases: Vec<OutcomeCount>,
+    latency_ms: PurchaseLatency,
+    contention: Contention,
 }
 
 /// Whether the sale's purchases were recorded. `partial` means that some are known to be missing,
@@ -90,6 +141,9 @@ struct Speed {
     /// The time from the first order until no SKU had stock left, for the first time.
     #[serde(skip_serializing_if = "Option::is_none")]
     time_to_sell_out_s: Option<f64>,
+    /// The total stock of all SKUs at that time. Units may have been added since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stock_at_sell_out: Option<i64>,
     /// The length of each step of the timeline.
     step_s: i64,
     /// Up to 240 steps, oldest first. Those without orders or refusals are left out.
@@ -127,26 +181,86 @@ struct Contention {
 impl Performance {
     pub(super) fn new(
         activity: &Activity,
+        periods: &[SalePeriod],
         read_at: Timestamp,
         record: Option<Record>,
-        replay: Replay,
+        summary: OrderSummary,
     ) -> Self {
         let tally = record.as_ref().map(|record| &record.tally);
+        let of_period =
+            |period| PeriodResults::new(period, activity.opens_at, record.as_ref(), &summary);
+        let all_settings = periods.iter().map(|period| &period.settings);
+        let all_settings = Vec::from_iter(all_settings.chain([activity]));
         Self {
             read_at,
             record: match &record {
                 None => RecordCoverage::None,
-                Some(record) if is_complete(record, replay.orders, read_at) => RecordCoverage::Full,
+                Some(record) if is_complete(record, summary.whole.orders, read_at) => {
+                    RecordCoverage::Full
+                }
                 Some(_) => RecordCoverage::Partial,
             },
             processes: record.as_ref().map(|record| record.processes),
             purchases: tally.map(|tally| outcome_counts(activity, tally)),
-            latency_ms: tally.map(|tally| PurchaseLatency {
-                winners: Percentiles::in_ms(&tally.winner_latency_us),
-                losers: Percentiles::in_ms(&tally.loser_latency_us),
-            }),
-            speed: Speed::new(replay, tally.map(|tally| &tally.refusals)),
-            contention: tally.map(|tally| Contention::new(activity, tally)),
+            latency_ms: tally.map(PurchaseLatency::new),
+            contention: tally.map(|tally| Contention::new(&all_settings, tally)),
+            orders: OrderCounts::new(activity, &summary),
+            periods: periods.iter().map(of_period).collect(),
+            speed: Speed::new(summary, tally.map(|tally| &tally.refusals)),
+        }
+    }
+}
+
+impl OrderCounts {
+    fn new(activity: &Activity, summary: &OrderSummary) -> Self {
+        let closed = |reason: &str| summary.closed.get(reason).copied().unwrap_or(0);
+        let decided = summary.paid + summary.closed.values().sum::<u64>();
+        Self {
+            pending_payment: summary.whole.orders.saturating_sub(decided),
+            paid: summary.paid,
+            expired: closed(&CloseReason::Timeout.to_string()),
+            cancelled: closed(&CloseReason::User.to_string()),
+            refunded: closed(REFUND_REASON),
+            sold_out: (activity.deduct == Deduct::OnPayment).then(|| closed(SOLD_OUT_REASON)),
+        }
+    }
+}
+
+impl PeriodResults {
+    fn new(
+        period: &SalePeriod,
+        opens_at: Timestamp,
+        record: Option<&Record>,
+        summary: &OrderSummary,
+    ) -> Self {
+        let settings = &period.settings;
+        let tally = record.map_or_else(Tally::default, |it| it.of_period(period.number()));
+        let pace = summary.periods.get(&period.number()).copied();
+        let pace = pace.unwrap_or_default();
+        Self {
+            began_at: settings.period.began_at.unwrap_or(opens_at),
+            ended_at: period.ended_at,
+            strategy: settings.strategy,
+            guard: settings.guard,
+            lock: settings.lock,
+            booking: settings.booking,
+            gate: settings.gate,
+            buckets: settings.buckets,
+            batch_max: settings.batch_max,
+            orders: pace.orders,
+            peak_orders_per_s: pace.peak_orders_per_s,
+            purchases: outcome_counts(settings, &tally),
+            latency_ms: PurchaseLatency::new(&tally),
+            contention: Contention::new(&[settings], &tally),
+        }
+    }
+}
+
+impl PurchaseLatency {
+    fn new(tally: &Tally) -> Self {
+        Self {
+            winners: Percentiles::in_ms(&tally.winner_latency_us),
+            losers: Percentiles::in_ms(&tally.loser_latency_us),
         }
     }
 }
@@ -226,30 +340,35 @@ impl Percentiles {
 }
 
 impl Speed {
-    fn new(mut replay: Replay, recorded_refusals: Option<&Timeline>) -> Self {
+    fn new(mut summary: OrderSummary, recorded_refusals: Option<&Timeline>) -> Self {
         let mut refusals = recorded_refusals.cloned().unwrap_or_default();
-        let starts = replay.timeline.align(&mut refusals);
+        let starts = summary.timeline.align(&mut refusals);
         let steps = starts.into_iter().map(|start_ms| TimelineStep {
             at: Timestamp::from_millisecond(start_ms).unwrap_or_default(),
-            orders: replay.timeline.count(start_ms),
+            orders: summary.timeline.count(start_ms),
             refusals: recorded_refusals.map(|_| refusals.count(start_ms)),
         });
         Self {
-            orders: replay.orders,
-            peak_orders_per_s: replay.peak_orders_per_s,
-            time_to_sell_out_s: replay.time_to_sell_out_ms().map(|ms| ms as f64 / 1_000.0),
-            step_s: replay.timeline.step_s(),
+            orders: summary.whole.orders,
+            peak_orders_per_s: summary.whole.peak_orders_per_s,
+            time_to_sell_out_s: summary.sell_out.map(|it| it.after_ms as f64 / 1_000.0),
+            stock_at_sell_out: summary.sell_out.map(|it| it.stock),
+            step_s: summary.timeline.step_s(),
             timeline: steps.collect(),
         }
     }
 }
 
 impl Contention {
-    fn new(activity: &Activity, tally: &Tally) -> Self {
-        let family = activity.strategy.spec().family;
+    /// Takes the settings of all periods that `tally` covers.
+    fn new(periods: &[&Activity], tally: &Tally) -> Self {
+        let family = |period: &Activity| period.strategy.spec().family;
         // The control runs the critical section of the locks, without one.
-        let of_lock = |samples| Percentiles::in_ms(samples).filter(|_| family != Family::Control);
-        let has_guard = family == Family::Lock && activity.guard != Some(Guard::None);
+        let is_control = periods.iter().all(|it| family(it) == Family::Control);
+        let of_lock = |samples| Percentiles::in_ms(samples).filter(|_| !is_control);
+        let has_guard = periods
+            .iter()
+            .any(|it| family(it) == Family::Lock && it.guard != Some(Guard::None));
         Self {
             lock_wait_ms: of_lock(&tally.lock_wait_us),
             lock_hold_ms: of_lock(&tally.lock_hold_us),

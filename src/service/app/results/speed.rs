@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::periods::SalePeriod;
+use super::summary::{OrderSummary, Pace, SellOut};
 use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::store::{Movement, Movements, Store};
-use crate::tally::Timeline;
 
 const SECOND_MS: i64 = 1_000;
 
@@ -14,37 +15,58 @@ const SECOND_MS: i64 = 1_000;
 pub(super) struct Replay {
     /// Everything before this time is included.
     end_ms: i64,
-    /// The available stock of all SKUs, until the sale has sold out.
+    /// The total and the available stock of all SKUs, until the sale has sold out.
+    stock: i64,
     units_left: i64,
     first_order_ms: Option<i64>,
-    sold_out_ms: Option<i64>,
-    /// The bookings within a second of the latest one, and the number of their orders.
-    last_second: VecDeque<Movement>,
-    orders_in_last_second: u64,
-    pub orders: u64,
-    pub peak_orders_per_s: u64,
-    pub timeline: Timeline,
+    whole: LastSecond,
+    periods: Vec<(SalePeriod, LastSecond)>,
+    /// It lacks the paid orders, which cannot be counted by their time.
+    pub summary: OrderSummary,
+}
+
+/// The bookings within a second of the latest one.
+#[derive(Debug, Clone, Default)]
+struct LastSecond {
+    bookings: VecDeque<Movement>,
+    orders: u64,
+}
+
+impl LastSecond {
+    /// Adds the next booking to `pace`.
+    fn count(&mut self, booking: Movement, pace: &mut Pace) {
+        let is_old = |earlier: &mut Movement| earlier.at_ms <= booking.at_ms - SECOND_MS;
+        while let Some(old) = self.bookings.pop_front_if(is_old) {
+            self.orders -= old.orders;
+        }
+        self.bookings.push_back(booking);
+        self.orders += booking.orders;
+
+        pace.orders += booking.orders;
+        pace.peak_orders_per_s = pace.peak_orders_per_s.max(self.orders);
+    }
 }
 
 /// What happened to the stock in one millisecond.
 #[derive(Default)]
 struct StockChange {
     units: i64,
+    /// The part of `units` that an operator has added or removed.
+    adjustment: i64,
     has_deduction: bool,
 }
 
 impl Replay {
     /// `activity` must have its initial stock.
-    pub(super) fn start(activity: &Activity) -> Self {
+    pub(super) fn start(activity: &Activity, periods: &[SalePeriod]) -> Self {
+        let stock = activity.skus.iter().map(|line| line.stock).sum();
+        let periods = periods.iter().map(|it| (it.clone(), LastSecond::default()));
         Self {
-            units_left: activity.skus.iter().map(|line| line.stock).sum(),
+            stock,
+            units_left: stock,
+            periods: periods.collect(),
             ..Self::default()
         }
-    }
-
-    /// Returns the time from the first order to the one with which the stock first ran out.
-    pub(super) fn time_to_sell_out_ms(&self) -> Option<i64> {
-        Some(self.sold_out_ms? - self.first_order_ms?)
     }
 
     /// Includes everything before `end_ms`. If this fails or is cancelled, the progress is kept.
@@ -55,12 +77,12 @@ impl Replay {
         end_ms: i64,
     ) -> Result<(), Refusal> {
         while self.end_ms < end_ms {
-            self.read_period(store, activity, end_ms).await?;
+            self.read_span(store, activity, end_ms).await?;
         }
         Ok(())
     }
 
-    async fn read_period(
+    async fn read_span(
         &mut self,
         store: &Store,
         activity: &Activity,
@@ -69,71 +91,91 @@ impl Replay {
         let id = activity.id;
         let deductions = Movements::deductions(activity.deduct);
         let releases = Movements::releases(activity.deduct);
-        let follows_stock = self.sold_out_ms.is_none();
+        let follows_stock = self.summary.sell_out.is_none();
 
-        let mut kinds = vec![Movements::Booked];
-        if follows_stock {
+        let mut kinds = vec![Movements::Booked, Movements::Closed];
+        if follows_stock && deductions != Movements::Booked {
             kinds.extend([deductions, releases]);
-            kinds.dedup();
         }
-        let mut period = self.end_ms..end_ms;
+        let mut span = self.end_ms..end_ms;
         for kind in kinds {
-            period = store.readable_period(id, kind, period).await?;
+            span = store.readable_span(id, kind, span).await?;
         }
 
-        let booked = store.movements(id, Movements::Booked, &period).await?;
+        let closings = store.closings(id, &span).await?;
+        let booked = store.movements(id, Movements::Booked, &span).await?;
+        let mut stock_changes = BTreeMap::new();
         if follows_stock {
             let deducted = match deductions {
                 Movements::Booked => booked.clone(),
-                _ => store.movements(id, deductions, &period).await?,
+                _ => store.movements(id, deductions, &span).await?,
             };
             // These are read last, so that no deduction is seen without the units that it took.
-            let mut supplied = store.movements(id, releases, &period).await?;
-            supplied.extend(store.adjustments(id, &period).await?);
-            self.follow_stock(&deducted, &supplied);
+            let released = store.movements(id, releases, &span).await?;
+            let adjusted = store.adjustments(id, &span).await?;
+            stock_changes = by_time(&deducted, &released, &adjusted);
         }
+
         self.count_orders(booked);
-        self.end_ms = period.end;
+        self.follow_stock(stock_changes);
+        for (reason, orders) in closings {
+            *self.summary.closed.entry(reason).or_default() += orders;
+        }
+        self.end_ms = span.end;
         Ok(())
     }
 
     fn count_orders(&mut self, mut booked: Vec<Movement>) {
+        let summary = &mut self.summary;
         booked.sort_unstable_by_key(|booking| booking.at_ms);
         for booking in booked {
             self.first_order_ms.get_or_insert(booking.at_ms);
-            self.orders += booking.orders;
-            self.timeline.add(booking.at_ms, booking.orders);
+            summary.timeline.add(booking.at_ms, booking.orders);
+            self.whole.count(booking, &mut summary.whole);
 
-            let is_old = |earlier: &mut Movement| earlier.at_ms <= booking.at_ms - SECOND_MS;
-            while let Some(old) = self.last_second.pop_front_if(is_old) {
-                self.orders_in_last_second -= old.orders;
+            let mut periods = self.periods.iter_mut();
+            if let Some((period, second)) = periods.find(|(it, _)| it.includes(booking.at_ms)) {
+                second.count(booking, summary.periods.entry(period.number()).or_default());
             }
-            self.last_second.push_back(booking);
-            self.orders_in_last_second += booking.orders;
-            self.peak_orders_per_s = self.peak_orders_per_s.max(self.orders_in_last_second);
         }
     }
 
-    fn follow_stock(&mut self, deducted: &[Movement], supplied: &[Movement]) {
-        let mut changes = BTreeMap::<i64, StockChange>::new();
-        for deduction in deducted {
-            let change = changes.entry(deduction.at_ms).or_default();
-            change.units -= deduction.units;
-            change.has_deduction = true;
-        }
-        for supply in supplied {
-            changes.entry(supply.at_ms).or_default().units += supply.units;
-        }
-
+    fn follow_stock(&mut self, changes: BTreeMap<i64, StockChange>) {
         for (at_ms, change) in changes {
             self.units_left += change.units;
+            self.stock += change.adjustment;
             // An operator who removes the last units has not sold them.
             if self.units_left <= 0 && change.has_deduction {
-                self.sold_out_ms = Some(at_ms);
+                self.summary.sell_out = Some(SellOut {
+                    after_ms: at_ms - self.first_order_ms.unwrap_or(at_ms),
+                    stock: self.stock,
+                });
                 return;
             }
         }
     }
+}
+
+fn by_time(
+    deducted: &[Movement],
+    released: &[Movement],
+    adjusted: &[Movement],
+) -> BTreeMap<i64, StockChange> {
+    let mut changes = BTreeMap::<i64, StockChange>::new();
+    for deduction in deducted {
+        let change = changes.entry(deduction.at_ms).or_default();
+        change.units -= deduction.units;
+        change.has_deduction = true;
+    }
+    for release in released {
+        changes.entry(release.at_ms).or_default().units += release.units;
+    }
+    for adjustment in adjusted {
+        let change = changes.entry(adjustment.at_ms).or_default();
+        change.units += adjustment.units;
+        change.adjustment += adjustment.units;
+    }
+    changes
 }
 
 #[cfg(test)]
@@ -150,23 +192,25 @@ mod tests {
         pairs.iter().map(movement).collect()
     }
 
-    fn time_to_sell_out(booked: &[(i64, i64)], supplied: &[(i64, i64)]) -> Option<i64> {
+    /// Returns the time until the sell-out of three units and `added`, and the stock at that time.
+    fn sell_out(booked: &[(i64, i64)], added: &[(i64, i64)]) -> Option<[i64; 2]> {
         let mut replay = Replay {
+            stock: 3,
             units_left: 3,
             ..Replay::default()
         };
-        replay.follow_stock(&movements(booked), &movements(supplied));
         replay.count_orders(movements(booked));
-        replay.time_to_sell_out_ms()
+        replay.follow_stock(by_time(&movements(booked), &[], &movements(added)));
+        replay.summary.sell_out.map(|it| [it.after_ms, it.stock])
     }
 
     #[test]
     fn a_sale_sells_out_when_its_stock_first_runs_out() {
         let booked = [(10, 2), (20, 1), (90, 1)];
-        assert_eq!(time_to_sell_out(&booked, &[(50, 1)]), Some(10));
-        assert_eq!(time_to_sell_out(&booked, &[(15, 1)]), Some(80));
-        assert_eq!(time_to_sell_out(&booked, &[(5, 2)]), None);
-        assert_eq!(time_to_sell_out(&booked[..1], &[(15, -1)]), None);
+        assert_eq!(sell_out(&booked, &[(50, 1)]), Some([10, 3]));
+        assert_eq!(sell_out(&booked, &[(15, 1)]), Some([80, 4]));
+        assert_eq!(sell_out(&booked, &[(5, 2)]), None);
+        assert_eq!(sell_out(&booked[..1], &[(15, -1)]), None);
     }
 
     #[test]
@@ -176,7 +220,8 @@ mod tests {
             for (after_ms, orders) in [(0, 5), (400, 10), (1_000, 20), (1_399, 1), (2_400, 30)] {
                 replay.count_orders(movements(&[(start_ms + after_ms, orders)]));
             }
-            assert_eq!([replay.orders, replay.peak_orders_per_s], [66, 31]);
+            let pace = replay.summary.whole;
+            assert_eq!([pace.orders, pace.peak_orders_per_s], [66, 31]);
         }
     }
 }

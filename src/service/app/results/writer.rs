@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 use crate::app::{App, lock};
+use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 use crate::store::{Record, RecordUpdate, ShareId, Store, StoredRecord};
-use crate::tally::{Recorder, Tally, process_time_ms};
+use crate::tally::{Recorder, Tallies, process_time_ms};
 
 /// The most sales that one statement reads or writes.
 const BATCH_SIZE: usize = 32;
@@ -27,9 +28,9 @@ const IDLE_TIME: Duration = Duration::from_millis(900);
 /// Beyond this many recorders, an id gets one only after its activity has been read.
 const UNVERIFIED_MAX: usize = 1_000;
 
-/// The recorders of the sales that are loaded, or that have measurements left to store.
+/// The recorders of the sales that are loaded, or that have measurements left to store. Each period has its own.
 #[derive(Debug, Default)]
-pub(in crate::app) struct Recorders(Mutex<HashMap<Uuid, Recorder>>);
+pub(in crate::app) struct Recorders(Mutex<HashMap<(Uuid, Option<i64>), Recorder>>);
 
 #[derive(Debug)]
 pub(in crate::app) struct Writer {
@@ -44,7 +45,7 @@ pub(in crate::app) struct Writer {
 #[derive(Debug)]
 struct Share {
     id: ShareId,
-    tally: Tally,
+    tallies: Tallies,
     is_last: bool,
 }
 
@@ -52,20 +53,22 @@ impl Share {
     /// An empty share only ends this process's part of a record. The id may belong to another sale by now.
     fn is_missing_from(&self, record: &Record) -> bool {
         !record.includes(self.id)
-            && (record.has_writer(self.id.process) || self.tally != Tally::default())
+            && (record.has_writer(self.id.process) || !self.tallies.is_empty())
     }
 }
 
 impl Recorders {
-    pub(in crate::app) fn of(&self, activity: Uuid) -> Recorder {
-        lock(&self.0).entry(activity).or_default().clone()
+    pub(in crate::app) fn of(&self, activity: &Activity) -> Recorder {
+        let key = (activity.id, Some(activity.period.number));
+        lock(&self.0).entry(key).or_default().clone()
     }
 
     /// Like [`Self::of`], for an activity that may not exist.
     pub(in crate::app) fn of_unverified(&self, activity: Uuid) -> Option<Recorder> {
+        let key = (activity, None);
         let mut recorders = lock(&self.0);
-        (recorders.len() < UNVERIFIED_MAX || recorders.contains_key(&activity))
-            .then(|| recorders.entry(activity).or_default().clone())
+        (recorders.len() < UNVERIFIED_MAX || recorders.contains_key(&key))
+            .then(|| recorders.entry(key).or_default().clone())
     }
 }
 
@@ -106,21 +109,22 @@ impl Writer {
     fn collect(&mut self, recorders: &Recorders, idle_time: Duration) {
         self.last_id.sequence += 1;
         let id = self.last_id;
-        let share = |tally| Share {
+        let share = || Share {
             id,
-            tally,
+            tallies: Tallies::new(),
             is_last: false,
         };
-        lock(&recorders.0).retain(|activity, recorder| {
+        lock(&recorders.0).retain(|(activity, period), recorder| {
             if let Some(tally) = recorder.take() {
-                self.unconfirmed.insert(*activity, share(tally));
+                let share = self.unconfirmed.entry(*activity).or_insert_with(share);
+                share.tallies.insert(*period, tally);
                 self.active.insert(*activity, Instant::now());
             }
             !recorder.is_unused()
         });
         for (activity, _) in self.active.extract_if(|_, at| at.elapsed() >= idle_time) {
             let last = self.unconfirmed.entry(activity);
-            last.or_insert_with(|| share(Tally::default())).is_last = true;
+            last.or_insert_with(share).is_last = true;
         }
     }
 
@@ -156,7 +160,7 @@ impl Writer {
                     read_at_ms,
                 }) if share.is_missing_from(&record) => {
                     let active_at_ms = (!share.is_last).then_some(read_at_ms);
-                    record.add(share.id, &share.tally, read_at_ms - now_ms, active_at_ms);
+                    record.add(share.id, &share.tallies, read_at_ms - now_ms, active_at_ms);
                     updates.push(RecordUpdate::new(*activity, version, &record));
                 }
                 // The share is stored already, or it has no record to go into.

@@ -1,5 +1,6 @@
-//! The activities that a process has loaded. Their settings never change, but retention can delete
-//! an activity, whose id may then be used again.
+//! The activities that a process has loaded. A purchase or a write notices by itself that the settings have
+//! changed. A job also notices that of an idle sale, and that retention has deleted an activity, whose id may then
+//! be used again.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
@@ -34,6 +35,7 @@ impl App {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .get(&id)
+            .filter(|sale| !sale.is_outdated())
             .inspect(|sale| sale.idle_checks.store(0, Relaxed))
             .cloned()
     }
@@ -43,9 +45,8 @@ impl App {
         if let Some(sale) = self.cached_sale(id) {
             return Ok(sale);
         }
-        let activity = Arc::unwrap_or_clone(activity);
-        let sale =
-            OpenSale::new(activity, self).map_err(|cause| self.unservable.report(id, &cause))?;
+        let sale = OpenSale::new(Arc::clone(&activity), self)
+            .map_err(|cause| self.unservable.report(&activity, &cause))?;
         self.unservable.clear(id);
         if sale.backlog().is_some() {
             self.store.require_queue_readers(id).await?;
@@ -55,7 +56,27 @@ impl App {
             .open_sales
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        Ok(Arc::clone(open_sales.entry(id).or_insert(Arc::new(sale))))
+        if open_sales.get(&id).is_none_or(|it| it.is_outdated()) {
+            open_sales.insert(id, Arc::new(sale));
+        }
+        Ok(Arc::clone(&open_sales[&id]))
+    }
+
+    pub(in crate::app) fn cached_sales(&self) -> Vec<Arc<OpenSale>> {
+        let sales = self
+            .open_sales
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        sales.values().cloned().collect()
+    }
+
+    /// Returns an activity's cached state without counting that as a use.
+    pub(in crate::app) fn peek_sale(&self, id: Uuid) -> Option<Arc<OpenSale>> {
+        let sales = self
+            .open_sales
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        sales.get(&id).cloned()
     }
 
     /// Makes the next request load the activity again.
@@ -69,14 +90,7 @@ impl App {
     /// Evicts the activities that have been deleted or replaced, those that the database can no longer run, and
     /// those that have ended and are no longer used. Always returns `false`.
     pub(in crate::app) async fn evict_outdated_sales(&self) -> Result<bool, Refusal> {
-        let cached: Vec<Arc<OpenSale>> = {
-            let sales = self
-                .open_sales
-                .read()
-                .unwrap_or_else(PoisonError::into_inner);
-            sales.values().cloned().collect()
-        };
-        for cached in cached.chunks(CHECK_SIZE) {
+        for cached in self.cached_sales().chunks(CHECK_SIZE) {
             let ids: Vec<Uuid> = cached.iter().map(|sale| sale.activity.id).collect();
             let mut stored = self.store.activities_by_id(&ids).await?;
             for sale in cached {
@@ -85,6 +99,10 @@ impl App {
                     None => false,
                     // Its settings are unreadable now.
                     Some(None) => !sale.is_finished(activity.closes_at, ActivityState::Open),
+                    Some(Some((stored, _))) if stored.period != activity.period => {
+                        sale.mark_outdated();
+                        false
+                    }
                     Some(Some((stored, state))) => {
                         !sale.is_finished(stored.closes_at, state) && is_same_sale(activity, stored)
                     }

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use crate::app::{App, lock};
+use crate::app::{App, CHANGE_STRATEGY, lock};
+use crate::domain::activity::Activity;
 use crate::domain::error::Refusal;
 
 /// An alarm lasts this long after the last request or job that needed its sale.
@@ -22,18 +23,28 @@ pub(in crate::app) struct Unservable(Mutex<BTreeMap<Uuid, Alarm>>);
 struct Alarm {
     message: String,
     raised_at: Instant,
+    is_rehearsal: bool,
 }
 
 impl Unservable {
     /// Turns the reason why a stored activity cannot run here into an alarm and a response.
-    pub(in crate::app) fn report(&self, activity: Uuid, cause: &Refusal) -> Refusal {
-        let message = format!("this process responds with 503: {cause}");
+    pub(in crate::app) fn report(&self, settings: &Activity, cause: &Refusal) -> Refusal {
+        let activity = settings.id;
+        let message =
+            format!("this process responds with 503: {cause}. Without that, {CHANGE_STRATEGY}");
         let mut alarms = lock(&self.0);
         if !alarms.contains_key(&activity) {
             tracing::error!(%activity, "{message}");
         }
         let raised_at = Instant::now();
-        alarms.insert(activity, Alarm { message, raised_at });
+        alarms.insert(
+            activity,
+            Alarm {
+                message,
+                raised_at,
+                is_rehearsal: settings.rehearsal,
+            },
+        );
         Refusal::Unavailable {
             server: "the activity's strategy",
         }
@@ -53,7 +64,7 @@ impl App {
     pub(crate) fn unservable_alarms(&self) -> Vec<(Uuid, String)> {
         let mut alarms = lock(&self.unservable.0);
         alarms.retain(|_, alarm| alarm.raised_at.elapsed() < ALARM_TIME);
-        let alarms = alarms.iter();
+        let alarms = alarms.iter().filter(|(_, alarm)| !alarm.is_rehearsal);
         alarms.map(|(id, it)| (*id, it.message.clone())).collect()
     }
 }

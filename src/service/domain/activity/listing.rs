@@ -13,6 +13,7 @@ use crate::domain::strategy::StrategyKind;
 pub(crate) struct ActivityFilter {
     pub phase: Option<Phase>,
     pub strategy: Option<StrategyKind>,
+    pub includes_rehearsals: bool,
 }
 
 /// The parts of a list that has running activities first, in their order.

@@ -52,7 +52,9 @@ impl Activity {
             gate,
             buckets,
             deduct,
+            rehearsal: _,
             key_suffix: _,
+            period: _,
         } = self;
         name.as_deref().map_or(Ok(()), check_name)?;
         check_stock(skus)?;
@@ -88,6 +90,18 @@ impl Activity {
             "/units_per_user_max",
             "must be 1 to 100,000,000",
         )?;
+        for line in skus {
+            if line.units_per_user_max > Some(*units_per_user_max) {
+                return Err(Refusal::invalid_field(
+                    "/units_per_user_max",
+                    format!(
+                        "units_per_user_max is {units_per_user_max} for a whole order, so it must be raised \
+                         to allow more of {}",
+                        line.sku
+                    ),
+                ));
+            }
+        }
         require(
             (1..=500).contains(batch_max),
             "/batch_max",
@@ -142,7 +156,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
     require(name.contains(is_visible), "/name", "must not be blank")
 }
 
-fn check_stock(skus: &[SkuStock]) -> Result<(), Refusal> {
+pub(super) fn check_stock(skus: &[SkuStock]) -> Result<(), Refusal> {
     let distinct: HashSet<&Sku> = skus.iter().map(|line| &line.sku).collect();
     require(
         (1..=100).contains(&skus.len()),
@@ -157,6 +171,11 @@ fn check_stock(skus: &[SkuStock]) -> Result<(), Refusal> {
     for (index, line) in skus.iter().enumerate() {
         let pointer = format!("/skus/{index}/stock");
         require(is_units(line.stock), &pointer, "must be 1 to 100,000,000")?;
+        require(
+            line.units_per_user_max.is_none_or(is_units),
+            &format!("/skus/{index}/units_per_user_max"),
+            "must be 1 to 100,000,000",
+        )?;
     }
     Ok(())
 }

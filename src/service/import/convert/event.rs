@@ -52,6 +52,9 @@ fn event(row: &AnyRow, order: Option<&Order>) -> RowResult<Value> {
             status: OrderState::PendingPayment,
             reason: None,
             closed_at: None,
+            paid_at: None,
+            provider: None,
+            provider_txn: None,
             ..order
         },
         ("order.paid", OrderState::Paid)

@@ -133,6 +133,9 @@ fn order(row: &AnyRow, line_rows: &[AnyRow]) -> RowResult<Order> {
         closed_at: (status == OrderState::Closed)
             .then(|| timestamp(row, "closed_at"))
             .transpose()?,
+        paid_at: None,
+        provider: None,
+        provider_txn: None,
     })
 }
 

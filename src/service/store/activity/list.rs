@@ -98,9 +98,15 @@ fn page_query(filter: ActivityFilter, condition: &str) -> String {
     let strategy = filter
         .strategy
         .map_or("TRUE".to_string(), |kind| format!("strategy = '{kind}'"));
+    let rehearsals = if filter.includes_rehearsals {
+        "TRUE"
+    } else {
+        "is_rehearsal = 0"
+    };
     format!(
         "SELECT {COLUMNS} FROM activity WHERE min_reader_version <= {READER_VERSION} \
-         AND {phase} AND {strategy} AND {condition} AND id < ? ORDER BY id DESC LIMIT ?"
+         AND {phase} AND {strategy} AND {rehearsals} AND {condition} \
+         AND id < ? ORDER BY id DESC LIMIT ?"
     )
 }
 

@@ -9,7 +9,7 @@ use std::fmt::from_fn;
 use uuid::Uuid;
 
 use super::{BookingBatch, Commit, in_insertion_order, keep_inserted};
-use crate::domain::activity::{Activity, Sku};
+use crate::domain::activity::Sku;
 use crate::domain::order::{Transition, Verdict};
 use crate::store::dialect::to_json;
 use crate::store::event::EventRow;
@@ -21,7 +21,6 @@ impl Tx {
     /// Writes the batch's orders, events and stock counts, and returns a verdict per purchase.
     pub(in crate::store) async fn book_with_script(
         &mut self,
-        activity: &Activity,
         mut batch: BookingBatch<'_>,
         write: StockWrite,
         commit: Commit,
@@ -29,7 +28,7 @@ impl Tx {
         let is_written = self.written_condition(&batch, write, commit);
         let mut script = self.script();
         batch.push_orders(&mut script);
-        self.push_effects(&mut script, activity, &batch, write, &is_written);
+        self.push_effects(&mut script, &batch, write, &is_written);
         let mut result = self.run_script(script, &batch.ids(), commit).await;
 
         if matches!(result, Err(Stop::Duplicate)) {
@@ -40,7 +39,7 @@ impl Tx {
             batch.verdicts = keep_inserted(batch.verdicts, &inserted);
 
             let mut script = self.script();
-            self.push_effects(&mut script, activity, &batch, write, &is_written);
+            self.push_effects(&mut script, &batch, write, &is_written);
             result = self.run_script(script, &batch.ids(), commit).await;
         }
 
@@ -74,13 +73,12 @@ impl Tx {
     fn push_effects(
         &self,
         script: &mut Script,
-        activity: &Activity,
         batch: &BookingBatch<'_>,
         write: StockWrite,
         is_written: &str,
     ) {
         batch.push_events(script);
-        let sells = self.dialect.render(self.still_sells());
+        let is_unchanged = self.dialect.render(&self.write_condition());
 
         for (sku, delta) in Written::units(Transition::Book, batch.deduct, &batch.verdicts) {
             let row = format!(
@@ -89,10 +87,12 @@ impl Tx {
                 Literal(&sku)
             );
             if matches!(write, StockWrite::OneBucket) {
-                push_bucket_choice(script, &row, activity.buckets.unwrap_or(1));
+                push_bucket_choice(script, &row, batch.buckets);
             }
             let update = batch.stock_update(&sku, delta, write);
-            script.push(format_args!("{WRITE_STOCK} {update} AND {row} {sells}"));
+            script.push(format_args!(
+                "{WRITE_STOCK} {update} AND {row} {is_unchanged}"
+            ));
             script.assert(is_written);
         }
     }
@@ -137,7 +137,7 @@ impl BookingBatch<'_> {
         if self.is_empty() {
             return;
         }
-        let due_at = self.stock.now.as_millisecond();
+        let due_at = self.events_due_ms;
         let rows = self
             .verdicts
             .iter()
@@ -175,10 +175,11 @@ impl BookingBatch<'_> {
 
 /// Chooses a bucket as [`Tx::add_to_one_bucket`] does.
 fn push_bucket_choice(script: &mut Script, of_sku: &str, buckets: i64) {
-    let start = rand::random_range(0..buckets.max(1));
+    let start = rand::random_range(0..buckets);
     script.push(format_args!("SET @bucket = {start}"));
     script.push(format_args!(
         "{LOCK_STOCK} SELECT bucket INTO @bucket FROM stock_bucket \
-         WHERE {of_sku} AND bucket >= {start} ORDER BY bucket LIMIT 1 FOR UPDATE SKIP LOCKED"
+         WHERE {of_sku} AND bucket >= {start} AND bucket < {buckets} \
+         ORDER BY bucket LIMIT 1 FOR UPDATE SKIP LOCKED"
     ));
 }

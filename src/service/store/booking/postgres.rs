@@ -7,9 +7,11 @@
 //! |---|---|
 //! | `$1` to `$4` | The activity, creation time, payment deadline and number of orders |
 //! | `$5` to `$9` | Lists by order: purchase id, user, cart, event id and event payload |
-//! | `$10` to `$13` | Lists by order line: purchase id, SKU, units to deduct and the count that was read |
-//! | `$14` to `$16` | The fence's generation, token and nonce |
-//! | `$17` | Whether the closing time is ignored |
+//! | `$10` | The time at which the events are due |
+//! | `$11` to `$14` | Lists by order line: purchase id, SKU, units to deduct and the count that was read |
+//! | `$15` to `$17` | The fence's generation, token and nonce |
+//! | `$18` | Whether the closing time is ignored |
+//! | `$19`, `$20` | The number of the period, and of its buckets |
 
 use std::collections::{HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
@@ -29,17 +31,17 @@ use crate::store::{Dialect, Statement, StockWrite, StoreError, Template};
 /// `IS TRUE` makes the planner use a hash table. As a join, this could become a nested loop, which
 /// is quadratic in the size of the batch.
 const IS_BOOKED: &str = "(purchase IN (SELECT id FROM booked)) IS TRUE";
-/// Pausing or closing an activity sets `sells_until` to 0.
-const SELLS: &str = "sells_until > CASE WHEN $17 THEN 0 ELSE {now} END";
+/// A change of the activity begins a period, and pausing or closing it sets `sells_until` to 0.
+const SELLS: &str = "period_number = $19 AND sells_until > CASE WHEN $18 THEN 0 ELSE {now} END";
 /// The purchase ids of the new orders, or NULL if all were new.
 const BOOKED_IDS: &str =
     "(SELECT COALESCE(string_agg(id, ' '), '') FROM booked HAVING COUNT(*) < $4)";
 /// Selects the fullest free bucket of the batch's only SKU, or else a random one to wait for.
 const ONE_BUCKET: &str = "AND s.bucket = COALESCE(
     (SELECT bucket FROM stock_bucket WHERE activity_id = $1 AND sku = (SELECT sku FROM sold)
-     ORDER BY available DESC LIMIT 1 FOR UPDATE SKIP LOCKED),
+     AND bucket < $20 ORDER BY available DESC LIMIT 1 FOR UPDATE SKIP LOCKED),
     (SELECT bucket FROM stock_bucket WHERE activity_id = $1 AND sku = (SELECT sku FROM sold)
-     ORDER BY random() LIMIT 1))";
+     AND bucket < $20 ORDER BY random() LIMIT 1))";
 
 /// Selects a variant of the statement.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -134,6 +136,8 @@ impl BookingBatch<'_> {
             .bind(self.stock.fence.token)
             .bind(nonce)
             .bind(ignores_closing_time)
+            .bind(self.stock.period)
+            .bind(self.buckets)
     }
 
     fn bind_orders(&self, statement: Statement) -> Statement {
@@ -152,6 +156,7 @@ impl BookingBatch<'_> {
             .bind(list(orders.iter().map(|order| to_json(&order.lines))))
             .bind(list(events.iter().map(|event| event.id)))
             .bind(list(events.iter().map(|event| &event.payload)))
+            .bind(self.events_due_ms)
     }
 }
 
@@ -189,7 +194,7 @@ impl Variant {
             StockWrite::Absolute => ("was - units", "TRUE".to_string()),
             StockWrite::Fenced { .. } => (
                 "was - units",
-                format!("(fence_generation, fence, fence_nonce) = ($14, $15, $16) AND {is_recent}"),
+                format!("(fence_generation, fence, fence_nonce) = ($15, $16, $17) AND {is_recent}"),
             ),
         };
         let (table, rows) = match write {
@@ -239,7 +244,7 @@ impl Shape {
                ON CONFLICT DO NOTHING RETURNING id
              ), events AS (
                INSERT INTO outbox (id, order_id, payload, next_at)
-               SELECT event, $1 || '.' || purchase, payload, $2
+               SELECT event, $1 || '.' || purchase, payload, $10
                FROM {events} AS r (purchase, event, payload) WHERE {only_booked} RETURNING 1
              )",
             state = Transition::Book.target(),
@@ -252,11 +257,11 @@ impl Shape {
         let exists =
             |sku| format!("EXISTS (SELECT FROM {table} WHERE activity_id = $1 AND sku = {sku})");
         match self {
-            Self::OneLine | Self::OneSku => exists("split_part($11, chr(10), 1)"),
+            Self::OneLine | Self::OneSku => exists("split_part($12, chr(10), 1)"),
             Self::SeveralSkus => format!(
                 "(SELECT bool_and({}) FROM (SELECT DISTINCT name FROM {} AS line (name)) AS cart)",
                 exists("name"),
-                unnest(&[11])
+                unnest(&[12])
             ),
         }
     }
@@ -265,14 +270,14 @@ impl Shape {
     /// are inserted before any stock row is locked.
     fn sold(self) -> String {
         match self {
-            Self::OneLine => "SELECT $11 AS sku, $12::int AS units, $13::bigint AS was \
+            Self::OneLine => "SELECT $12 AS sku, $13::int AS units, $14::bigint AS was \
                               WHERE EXISTS (SELECT 1 FROM events)"
                 .to_string(),
             Self::OneSku | Self::SeveralSkus => format!(
                 "SELECT sku, SUM(quantity::int) AS units, MIN(was::bigint) AS was
                  FROM {} AS line (purchase, sku, quantity, was)
                  WHERE {IS_BOOKED} AND (SELECT COUNT(*) FROM events) > 0 GROUP BY sku",
-                unnest(&[10, 11, 12, 13])
+                unnest(&[11, 12, 13, 14])
             ),
         }
     }

@@ -38,7 +38,16 @@ impl Store {
             bind_all(bind_all(select, &users), &purchases)
         };
         let rows = self.rows_in(lane, Plan::Any, select).await?;
-        rows.iter().map(|row| self.decode(&ORDER, row)).collect()
+        let orders = rows.iter().map(|row| self.decode(&ORDER, row));
+        let mut orders = orders.collect::<Result<Vec<_>, _>>()?;
+
+        // Only a replay receives its whole order.
+        let is_replayed = |order: &&mut Order| {
+            order.was_paid() && new.iter().any(|purchase| purchase.id == order.id)
+        };
+        let replayed = orders.iter_mut().filter(is_replayed).collect();
+        self.add_payments(lane, replayed).await?;
+        Ok(orders)
     }
 }
 

@@ -57,6 +57,7 @@ impl Tx {
             if remaining.short_of(&order.lines).is_none() {
                 remaining.record(Transition::Pay, activity.deduct, &order.lines);
                 order.status = Transition::Pay.target();
+                order.set_payment(payment.payment.clone(), now);
                 payment_rows.push(payment.row(PaymentOutcome::Applied));
             } else {
                 order.close(SOLD_OUT_REASON, now);

@@ -93,8 +93,8 @@ impl<'a> Locks<'a> {
         let mut reads = BTreeMap::new();
         for (&sku, lock) in &self.0 {
             let row = FencedRows {
-                activity: activity.id,
                 sku: Some(sku),
+                ..FencedRows::all(activity)
             };
             reads.insert(sku, fence_and_read(session, row, &**lock).await?);
         }

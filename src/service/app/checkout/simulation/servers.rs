@@ -15,6 +15,7 @@ use uuid::Uuid;
 use crate::app::checkout::{Checkout, Path};
 use crate::app::deduplicate::{Database, Precheck, Replays};
 use crate::app::lock;
+use crate::app::outdated::Outdated;
 use crate::app::queue::{Booker, Queue};
 use crate::app::rate_limit::RateLimiter;
 use crate::app::reserve::{Reserver, Settlement};
@@ -151,6 +152,7 @@ impl Database for Servers {
             version: sold,
         };
         Ok(Stock {
+            period: 0,
             state: ActivityState::Open,
             opens_at: START,
             closes_at: START + self.setup.closes_after,
@@ -338,7 +340,13 @@ impl Sale {
         });
 
         let gate = (setup.strategy == Strategy::Gate).then(|| own.clone() as Arc<dyn Reserver>);
-        let precheck = Precheck::new(&activity, servers.clone(), gate.clone(), None);
+        let precheck = Precheck::new(
+            &activity,
+            servers.clone(),
+            gate.clone(),
+            None,
+            Outdated::default(),
+        );
         let last_read = Arc::clone(precheck.last_read());
         let tasks = TaskTracker::new();
         let queue = Queue::new(

@@ -108,7 +108,7 @@ impl Simulation {
         .unwrap();
         store.create_activity(&activity).await.unwrap();
         let app = App::new(store.clone(), servers.clone(), None);
-        let sale = OpenSale::new(activity, &app).unwrap();
+        let sale = OpenSale::new(Arc::new(activity), &app).unwrap();
         let queue = sale.backlog().unwrap().queue.clone();
         gate::reconcile_shard(store, std::slice::from_ref(&queue.gate))
             .await
