@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flashlock_lab::{LabError, Node};
+use flashlock_service::domain::strategy::StrategyKind;
 use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -158,6 +159,20 @@ impl Services {
         send(self.http.post(url).json(&json!({}))).await
     }
 
+    pub(crate) async fn change_strategy(
+        &self,
+        activity: Uuid,
+        strategy: StrategyKind,
+    ) -> reqwest::Result<()> {
+        let url = format!("{}/v1/activities/{activity}", self.url(0));
+        let key = Uuid::new_v4().to_string();
+        let request = |_| {
+            let request = self.http.patch(&url).header("idempotency-key", &key);
+            send(request.json(&json!({"strategy": strategy})))
+        };
+        prompt_retry(now()).run(request).await
+    }
+
     /// The client chooses the id, which makes it safe to retry after a lost response.
     async fn create(&self, id: Uuid, trial: &Trial) -> reqwest::Result<()> {
         if let Some(remote) = self.remote() {
@@ -236,11 +251,27 @@ impl Services {
         purchase: &Purchase<'_>,
     ) -> Attempt {
         let &Purchase { user, key, sku, .. } = purchase;
-        let path = format!("/v1/activities/{}/orders", sale.activity);
+        let attempt = self
+            .send_purchase(sale.activity, via, user, key, &sku_name(sku))
+            .await;
+        purchase.record(sale.journal, sent, &attempt);
+        attempt
+    }
+
+    /// Sends a purchase of one unit to service number `via` once.
+    pub(crate) async fn send_purchase(
+        &self,
+        activity: Uuid,
+        via: usize,
+        user: &str,
+        key: u8,
+        sku: &str,
+    ) -> Attempt {
+        let path = format!("/v1/activities/{activity}/orders");
         let body = format!(
-            r#"{{"user_id":{},"lines":[{{"sku":"{}","quantity":1}}]}}"#,
+            r#"{{"user_id":{},"lines":[{{"sku":{},"quantity":1}}]}}"#,
             Value::from(self.user_id(user)),
-            sku_name(sku)
+            Value::from(sku)
         );
         let response = if self.remote.is_some() {
             let request = self.http.post(self.url(via) + &path);
@@ -251,10 +282,7 @@ impl Services {
             let service = node.address();
             self.connections.post(service, &path, key, &body).await.ok()
         };
-        let attempt = purchase_outcome(response, self.limits);
-
-        purchase.record(sale.journal, sent, &attempt);
-        attempt
+        purchase_outcome(response, self.limits)
     }
 
     fn url(&self, via: usize) -> String {

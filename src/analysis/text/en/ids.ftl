@@ -171,6 +171,7 @@ scenario-holder_pause-none-write-db-version-gate = The version check rejects the
 scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = Others pay for the last units, so the late payment is due a refund.
 
 scenario-long_pause = Another process writes the order, and it is not duplicated.
+scenario-strategy_change = The write is rejected, because its period has ended.
 
 scenario-lock_blackhole = The holder overwrites the stock from a stale read.
 scenario-lock_blackhole-lease = The holder checks its lease before COMMIT and rolls back.
@@ -320,6 +321,7 @@ fault-holder_pause = Process pauses
 fault-process_pause = Process pauses
 fault-lock_blackhole = Lock server is unreachable
 fault-long_pause = Process outlasts its reservation
+fault-strategy_change = Strategy changes during a pause
 fault-long_work = Slow work
 fault-long_work_unrenewed = Slow work without renewal
 fault-node_hang = Redis node hangs

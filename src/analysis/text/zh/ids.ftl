@@ -171,6 +171,7 @@ scenario-holder_pause-none-write-db-version-gate = 版本号检查拒绝了过�
 scenario-holder_pause-none-pay-db-conditional-update-deduct-on-payment = 其他买家已为最后的库存付款，迟到的支付需要退款。
 
 scenario-long_pause = 另一个进程写入了订单，且没有重复。
+scenario-strategy_change = 所属时段已结束，写入被拒绝。
 
 scenario-lock_blackhole = 持锁者用过期的读取结果覆盖了库存。
 scenario-lock_blackhole-lease = 持锁者在 COMMIT 前检查租约并回滚。
@@ -320,6 +321,7 @@ fault-holder_pause = 进程暂停
 fault-process_pause = 进程暂停
 fault-lock_blackhole = 锁服务器不可达
 fault-long_pause = 进程长时间暂停
+fault-strategy_change = 进程暂停期间切换策略
 fault-long_work = 临界区耗时过长
 fault-long_work_unrenewed = 耗时过长且不续期
 fault-node_hang = Redis 节点无响应

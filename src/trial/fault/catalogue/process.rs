@@ -5,6 +5,7 @@ use super::*;
 pub(super) const FAULTS: &[Fault] = &[
     HOLDER_PAUSE,
     LONG_PAUSE,
+    STRATEGY_CHANGE,
     LONG_WORK,
     LONG_WORK_UNRENEWED,
     HOLDER_KILL,
@@ -114,6 +115,45 @@ pub(crate) const LONG_PAUSE: Fault = Fault {
     witness: |testbed| Box::pin(victim_orders(testbed)),
     ..HOLDER_PAUSE
 };
+
+/// The activity moves to another strategy while the victim is paused. The rivals then buy without the victim's
+/// lock, so only the period keeps it from writing.
+const STRATEGY_CHANGE: Fault = Fault {
+    name: "strategy_change",
+    #[rustfmt::skip]
+    cells: &[
+        cells(Full, ALL_LOCKS, &[Unguarded, Fence], WRITE, Holds,
+            ABORTED, "The write is rejected, because its period has ended."),
+        cells(Full, Only(&[RedisSetNx]), &[Unguarded], CLOSE, Holds,
+            "UPDATE 0", "The write is rejected, because its period has ended."),
+        cells(Full, Only(&[DbConditionalUpdate, DbAdvisory, RedisLua, RedisWatch]), &[Unguarded], WRITE, Holds,
+            ABORTED, "The write is rejected, because its period has ended."),
+        cells(Full, Only(&[DbVersion]), &[Unguarded], WRITE, Holds,
+            "UPDATE 0", "The write is rejected, because its period has ended."),
+    ],
+    leases: 0,
+    witness: |testbed| Box::pin(testbed.ask(STRATEGY)),
+    strike: |testbed| Box::pin(pause_and_change_strategy(testbed)),
+    ..HOLDER_PAUSE
+};
+
+const STRATEGY: &str = "SELECT CONCAT(strategy, '') FROM activity WHERE id = $1";
+
+/// A gate follows a gate, so that the checks can read one at the end.
+async fn pause_and_change_strategy(testbed: &FaultTestbed) -> Result<(), LabError> {
+    pause_victim(testbed).await?;
+    let current = testbed.ask(STRATEGY).await?;
+    let next = match current.parse().map_err(LabError::other)? {
+        RedisLua => RedisWatch,
+        RedisWatch => RedisLua,
+        DbConditionalUpdate => DbForUpdate,
+        _ => DbConditionalUpdate,
+    };
+    let rival = (testbed.all.services).through(std::slice::from_ref(&testbed.rival));
+    Ok(rival
+        .change_strategy(testbed.current.activity, next)
+        .await?)
+}
 
 pub(super) async fn pause_victim(testbed: &FaultTestbed) -> Result<(), LabError> {
     testbed.victim.process.pause().await;
