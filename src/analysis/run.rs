@@ -47,13 +47,12 @@ use flashlock_platform::facts::Facts;
 use flashlock_platform::files::{file_error, read_json};
 use flashlock_service::domain::activity::{Booking, Guard};
 pub(crate) use flashlock_trial::DURABILITY_FIELD;
-use flashlock_trial::STAND_IN_FIELD;
 use flashlock_trial::check::Verdict;
 use flashlock_trial::definition::{Design, Subject, Workload};
-use flashlock_trial::metric;
 pub(crate) use flashlock_trial::metrics::TYPICAL_LOAD_PERCENT;
 use flashlock_trial::metrics::{HARNESS_CORES, SLO_LATENCY_MS, refusal};
 use flashlock_trial::run_directory::{FAILED_SECTION, LibraryFacts};
+use flashlock_trial::{STAND_IN_FIELD, metric};
 
 pub(crate) use self::condition::Condition;
 pub(crate) use self::design::Alternative;
@@ -63,13 +62,11 @@ pub(crate) use self::metrics::ACCEPTANCE;
 pub use self::metrics::THROUGHPUT;
 pub(crate) use self::model::Model;
 pub(crate) use self::outcome::outcome_of;
-pub(crate) use self::published::load_built_in;
 #[cfg(test)]
 pub(crate) use self::published::load_extract;
-pub(crate) use self::published::load_run_or_report;
+pub(crate) use self::published::{load_built_in, load_run_or_report};
 pub(crate) use self::rates::{Rate, Rates};
-pub use self::row::NO_OVERSELLING;
-pub use self::row::Row;
+pub use self::row::{NO_OVERSELLING, Row};
 pub(crate) use self::significance::{Incomparable, Standing};
 pub(crate) use self::stall::Stall;
 pub(crate) use self::value::Difference;
@@ -343,6 +340,17 @@ impl Run {
     /// Returns whether the run drove somebody's deployment through its API.
     pub(crate) fn is_remote(&self) -> bool {
         self.plan.target.is_some()
+    }
+
+    /// Returns whether `row` is a fenced lock on a target. No fault can run there, so the fault matrix has to
+    /// show its safety.
+    pub(crate) fn relies_on_fault_matrix(&self, row: &Row) -> bool {
+        self.is_remote() && row.has_guard(Guard::Fence) && row.strategy().evidence().count() > 0
+    }
+
+    /// Returns whether a fault, in this run or else in the fault matrix, has tested `row`.
+    pub(crate) fn is_tested_by_fault(&self, row: &Row) -> bool {
+        self.confirmed_faults(row).next().is_some() || self.relies_on_fault_matrix(row)
     }
 
     /// Returns whether the run is a reader's own sale (`--requirements`).

@@ -9,10 +9,14 @@ use flashlock_compare::{Arguments, InvalidArguments, compare, without_defaults};
 use flashlock_document::Presentation;
 use flashlock_lab::server::named::ServerOptions;
 use flashlock_platform::print_notice;
+use flashlock_trial::rehearsal::BUYERS_MAX;
 use flashlock_trial::run_directory::{has_journals, record_in};
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use super::rehearse;
 
 /// The status with which a shell reports a command that Ctrl-C ended.
 const EXIT_INTERRUPTED: i32 = 130;
@@ -36,6 +40,23 @@ pub(super) struct Compare {
     /// Confirm that the deployment in --target may receive real orders and send their events
     #[arg(long, requires = "target")]
     create_real_orders: bool,
+    /// Rehearse this activity of --target under each strategy, with its products, stock and settings
+    ///
+    /// Each strategy sells a copy of the activity, which delivers no events, to the same seeded buyers. That
+    /// loads the deployment as the real sale would. --strategies, --buyers, --rate and --seed apply. By
+    /// default, the buyers arrive within a second, at no more than 2,000 per second.
+    #[arg(long, value_name = "ACTIVITY_ID", requires = "target")]
+    #[arg(conflicts_with_all = [
+        "profile", "guards", "booking", "batch_max", "servers", "database_durability", "lock_durability", "database", "vary",
+        "blocks", "capacity_blocks", "time_max_s", "stock", "crowd", "arrivals", "rtt_ms", "hold_ms", "processes", "skus",
+        "replicated", "ordinary", "extra_statements", "lock", "latency_rate", "requirements", "create_real_orders", "out",
+        "reports_only",
+    ])]
+    rehearse: Option<Uuid>,
+    /// The number of buyers in each rehearsal (default: five per unit, or as many as arrive in 45 s)
+    #[arg(long, value_name = "N", requires = "rehearse")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(BUYERS_MAX)))]
+    buyers: Option<u32>,
     /// A new directory for the journals and the report
     #[arg(long, default_value_os_t = super::report::new_folder("compare"))]
     out: PathBuf,
@@ -57,10 +78,11 @@ impl Compare {
             presentation,
             ..
         } = self;
-        if arguments.has_target() && !self.create_real_orders {
+        if arguments.has_target() && !self.create_real_orders && self.rehearse.is_none() {
             return Err(
                 "--target drives that deployment to its limit with real orders, whose events reach \
-                its consumers; add --create-real-orders to confirm"
+                its consumers; add --create-real-orders to confirm, or use --rehearse ACTIVITY_ID, which \
+                delivers no events"
                     .into(),
             );
         }
@@ -71,6 +93,13 @@ impl Compare {
         };
 
         let interrupt = watch_for_interrupts()?;
+        if let Some(activity) = self.rehearse {
+            match rehearse::run(&plan, activity, self.buyers, presentation.lang, &interrupt).await?
+            {
+                Some(outcome) => outcome.exit(),
+                None => std::process::exit(EXIT_INTERRUPTED),
+            }
+        }
         match record_in(&out, compare(plan, &out, presentation.lang, &interrupt)).await {
             Ok(()) => {
                 let outcome = report::present(&out, &presentation, without_defaults)?;

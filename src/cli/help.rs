@@ -16,6 +16,7 @@ Examples:
   flashlock compare --database mysql --rtt-ms 2   # your database and your network
   flashlock compare --replicated                  # with replicas, and through failures
   flashlock compare --requirements sale.toml      # your own sale
+  flashlock compare --target URL --rehearse ID    # tomorrow's sale, on your deployment
   flashlock compare --lock my redis ./adapter     # your lock library
 
 `flashlock help compare` also explains each possible value, and how the options interact.";
@@ -51,7 +52,9 @@ pub(super) fn group_compare_option(option: Arg) -> Arg {
         "servers" | "server" | "database-durability" | "lock-durability" => "Servers",
         "stock" | "crowd" | "rate" | "arrivals" | "latency-rate" => "Load",
         "blocks" | "capacity-blocks" | "time-max-s" | "seed" => "Repetitions",
-        "target" | "operator-token" | "create-real-orders" => "A running deployment",
+        "target" | "operator-token" | "create-real-orders" | "rehearse" | "buyers" => {
+            "A running deployment"
+        }
         _ => "Output",
     };
     option.help_heading(heading)

@@ -9,6 +9,7 @@ mod demo;
 mod doctor;
 mod help;
 mod live_check;
+mod rehearse;
 mod report;
 
 use flashlock_document::catalogue;

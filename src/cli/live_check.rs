@@ -43,13 +43,9 @@ pub(crate) async fn run(target: &Target, activity: Uuid) -> Result<Outcome, LabE
     let mut not_run = Vec::new();
     for check in CHECKS {
         let label = by_id::invariant_with_id(check.id);
-        let skus = match check.id {
-            PER_ACTIVITY => vec![None],
-            id if PER_SKU.contains(&id) => state.skus().map(Some).collect(),
-            _ => {
-                not_run.push(label);
-                continue;
-            }
+        let Some(skus) = scopes(check, &state) else {
+            not_run.push(label);
+            continue;
         };
 
         let violations: Vec<_> = skus
@@ -83,6 +79,30 @@ async fn read_at_rest(remote: &Remote, activity: Uuid) -> Result<Option<State>, 
         sleep(READ_INTERVAL).await;
     }
     Ok(None)
+}
+
+/// Returns the invariants that a sale at rest violates.
+pub(crate) fn violated_invariants(state: &State) -> Vec<&'static str> {
+    let is_violated = |check: &&Check| {
+        let scopes = scopes(check, state).unwrap_or_default();
+        scopes
+            .into_iter()
+            .any(|sku| violation(check, state, sku).is_some())
+    };
+    CHECKS
+        .iter()
+        .filter(is_violated)
+        .map(|check| check.id)
+        .collect()
+}
+
+/// Returns the SKUs to run a check on, where `None` is all of them together, unless the API cannot show it.
+fn scopes<'a>(check: &Check, state: &'a State) -> Option<Vec<Option<&'a str>>> {
+    match check.id {
+        PER_ACTIVITY => Some(vec![None]),
+        id if PER_SKU.contains(&id) => Some(state.skus().map(Some).collect()),
+        _ => None,
+    }
 }
 
 fn violation(check: &Check, state: &State, sku: Option<&str>) -> Option<Text> {

@@ -45,6 +45,7 @@ pub mod ordinary;
 pub mod probe;
 pub mod queueing;
 pub mod record;
+pub mod rehearsal;
 pub mod remote;
 pub mod run_directory;
 pub mod services;
@@ -57,12 +58,12 @@ pub mod suspension;
 pub mod testbed;
 pub mod topology;
 
+use flashlock_document::catalogue;
+use flashlock_document::text::Catalogue;
+
 pub use self::run_directory::{
     DURABILITY_FIELD, MATRIX_SECTION, SCENARIOS_FIELD, SKIPPED_SECTION, STAND_IN_FIELD,
 };
-
-use flashlock_document::catalogue;
-use flashlock_document::text::Catalogue;
 
 /// The translations of this crate.
 pub static MESSAGES: Catalogue = catalogue!(["trial.ftl"], Some(&flashlock_document::MESSAGES));

@@ -1,5 +1,6 @@
 //! A deployment that the lab did not start, as far as its REST API shows it.
 
+mod sale;
 mod state;
 
 use std::collections::BTreeSet;
@@ -13,12 +14,14 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
-use reqwest::{StatusCode, Url};
+use reqwest::{Method, StatusCode, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use tokio::time::sleep;
 use uuid::Uuid;
 
+pub use self::sale::Speed;
 pub use self::state::State;
 use crate::definition::Target;
 
@@ -194,11 +197,24 @@ impl Remote {
         )))
     }
 
-    /// Reads a resource, and retries while the service is busy.
     async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T, LabError> {
-        let failure = |reason: String| LabError::other(format!("GET {url}: {reason}"));
+        self.request(Method::GET, url, None).await
+    }
+
+    /// Sends a request that is safe to repeat, and retries while the service is busy.
+    async fn request<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        url: Url,
+        body: Option<&Value>,
+    ) -> Result<T, LabError> {
+        let failure = |reason: String| LabError::other(format!("{method} {url}: {reason}"));
         let send = async || {
-            let response = self.http.get(url.clone()).send().await;
+            let mut request = self.http.request(method.clone(), url.clone());
+            if let Some(body) = body {
+                request = request.json(body);
+            }
+            let response = request.send().await;
             response.map_err(|error| failure(root_cause(&error)))
         };
 

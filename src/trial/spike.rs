@@ -27,7 +27,7 @@ pub const SALE_LIMIT: Duration = Duration::from_secs(45);
 pub const SPIKE_LIMIT: Duration = Duration::from_secs(10);
 /// A buyer gives up this long after arriving.
 pub const PATIENCE: Duration = Duration::from_secs(30);
-const BACKOFF: Backoff = Backoff::Exponential {
+pub(crate) const BACKOFF: Backoff = Backoff::Exponential {
     first: Duration::from_secs(1),
     max: Duration::from_secs(8),
 };

@@ -82,6 +82,8 @@ impl<'a> Candidate<'a> {
             .collect();
         if self.row.trial.transactions() == Transactions::Ordinary {
             reasons.push(text!("reason-audit"));
+        } else if self.run.relies_on_fault_matrix(self.row) {
+            reasons.push(text!("reason-fault-matrix"));
         } else if survived.is_empty() {
             reasons.push(text!("reason-no-fault"));
         } else {
@@ -154,8 +156,7 @@ impl<'a> Candidate<'a> {
         }
 
         // Load alone never makes a holder outlive its lease, so it does not test a lock's guard.
-        let is_tested =
-            self.run.is_in_progress() || self.run.confirmed_faults(self.row).next().is_some();
+        let is_tested = self.run.is_in_progress() || self.run.is_tested_by_fault(self.row);
         if self.row.strategy().has_lock() && !is_tested {
             return Some(text!("objection-untested"));
         }

@@ -43,6 +43,8 @@ fn configure(plan: &mut Plan, requirements: &Requirements, source: String) -> Re
     plan.conditions.replicated = agree("replicated", flag, requirements.replicated)? == Some(true);
     let named = plan.named.database.then_some(plan.database);
     plan.database = agree("database", named, requirements.database)?.unwrap_or_default();
+    plan.conditions.skus = agree("skus", plan.conditions.skus, requirements.skus)?;
+    // The processes and the network of a target are what they are.
     if plan.target.is_none() {
         plan.conditions = conditions(plan, requirements)?;
     }
@@ -91,7 +93,6 @@ fn conditions(plan: &Plan, requirements: &Requirements) -> Result<RunConditions,
     let flags = plan.conditions;
     let mut conditions = RunConditions {
         processes: agree("processes", flags.processes, requirements.processes)?,
-        skus: agree("skus", flags.skus, requirements.skus)?,
         ..flags
     };
     if plan.servers == Servers::Lab {

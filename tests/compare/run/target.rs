@@ -215,6 +215,103 @@ async fn a_comparison_on_running_services_leaves_only_closed_and_unpaid_sales() 
 }
 
 #[tokio::test]
+async fn a_rehearsal_sells_copies_and_prints_a_command_that_applies_its_choice() {
+    let deployment = Deployment::start().await;
+    let skus = json!([
+        {"sku": "shoes \"42\"", "stock": 6, "units_per_user_max": 1},
+        {"sku": "绿茶", "stock": 20},
+        {"sku": "cup", "stock": 4},
+    ]);
+    let settings = json!({"strategy": "db-version", "skus": skus, "pay_window_s": 77, "opens_at": "2999-01-01T00:00:00Z"});
+    let sale = deployment.post("/v1/activities", settings).await;
+    let id = sale["id"].as_str().unwrap();
+    let rehearse = async |options: &str| {
+        finish(&mut deployment.command(&format!("compare --rehearse {options}"))).await
+    };
+
+    for (options, expected) in [
+        (format!("{id} --strategies etcd"), "these strategies only"),
+        (format!("{id} --stock 50"), "cannot be used with"),
+        (format!("{id} --buyers 1000 --rate 1"), "raise --rate"),
+        (Uuid::nil().to_string(), "the activity does not exist"),
+    ] {
+        let Finished { code, output } = rehearse(&options).await;
+        assert!(code == Some(2) && output.contains(expected), "{output}");
+    }
+    assert_eq!(deployment.activities().await.len(), 1);
+
+    let Finished { code, output } =
+        rehearse(&format!("{id} --strategies redis-set-nx,db-unique-insert")).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(
+        output.contains("fault matrix") && !output.contains(TOKEN),
+        "{output}"
+    );
+    let mut rehearsals = deployment.activities().await;
+    rehearsals.retain(|it| it["id"] != id);
+    assert_eq!(rehearsals.len(), 2);
+    let address = output
+        .lines()
+        .find(|line| line.contains("/#/compare?sales="))
+        .unwrap();
+    for rehearsal in &rehearsals {
+        let copied = json!([
+            rehearsal["rehearsal"],
+            rehearsal["state"],
+            rehearsal["skus"],
+            rehearsal["pay_window_s"]
+        ]);
+        assert_eq!(copied, json!([true, "CLOSED", skus, 77]));
+        let id = rehearsal["id"].as_str().unwrap();
+        assert!(address.contains(id));
+        let results = deployment
+            .get(&format!("/v1/activities/{id}/results"))
+            .await;
+        assert_eq!(results["speed"]["stock_at_sell_out"], 30, "{results}");
+    }
+
+    let patch = output
+        .lines()
+        .find(|line| line.contains("curl -X PATCH"))
+        .unwrap();
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", patch])
+        .env("FLASHLOCK_OPERATOR_TOKEN", TOKEN)
+        .env("no_proxy", "*");
+    assert_eq!(finish(&mut shell).await.code, Some(0));
+    let changed = deployment.get(&format!("/v1/activities/{id}")).await;
+    assert_eq!(
+        json!([changed["guard"], changed["phase"]]),
+        json!(["fence", "SCHEDULED"])
+    );
+}
+
+#[tokio::test]
+async fn requirements_keep_their_products_on_a_target_and_a_fenced_lock_can_win() {
+    let deployment = Deployment::start().await;
+    let out = tempfile::tempdir().unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let requirements = "stock = 30\nskus = 3\nbuyers = 60\npeak_rate_per_s = 60\np99_ms = 20000\ntransactions = \"flashlock\"";
+    std::fs::write(&file, requirements).unwrap();
+    let mut command = deployment.command("compare --create-real-orders --strategies redis-set-nx");
+    command.arg("--requirements").arg(file.path());
+
+    let Finished { code, output } = finish(command.arg("--out").arg(out.path())).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(
+        output.contains("Use redis-set-nx") && output.contains("fault matrix"),
+        "{output}"
+    );
+    let activities = deployment.activities().await;
+    assert!(
+        activities
+            .iter()
+            .any(|it| it["skus"].as_array().unwrap().len() == 3)
+    );
+}
+
+#[tokio::test]
 async fn an_interrupt_closes_the_activities() {
     let deployment = Deployment::start().await;
     let out = tempfile::tempdir().unwrap();

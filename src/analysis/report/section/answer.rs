@@ -15,7 +15,7 @@ use crate::run::{Row, Run};
 /// Returns whether a ranked run has measured the rate of any safe design, which is all that an answer
 /// without a map needs.
 pub(super) fn has_safe_rate(run: &Run) -> bool {
-    let is_tested = |row: &Row| !row.strategy().has_lock() || run.confirmed_faults(row).count() > 0;
+    let is_tested = |row: &Row| !row.strategy().has_lock() || run.is_tested_by_fault(row);
     let is_safe = |row: &&Row| !row.can_oversell() && is_tested(row);
     let mut rows = run.choices().chain(run.ordinary()).filter(is_safe);
     run.is_ranked() && rows.any(|row| measured(run, row).is_some())

@@ -124,8 +124,11 @@ pub(super) fn not_run(run: &Run) -> Option<Text> {
     };
     let unchecked = CHECKS.iter().filter(|check| !was_checked(check.id));
     let invariants = Text::list(unchecked.map(|check| by_id::invariant_with_id(check.id)));
-    run.is_remote()
-        .then(|| text!("summary-not-run", invariants = invariants))
+    let mut sentences = vec![text!("summary-not-run", invariants = invariants)];
+    if run.choices().any(|row| run.relies_on_fault_matrix(row)) {
+        sentences.push(text!("reason-fault-matrix"));
+    }
+    run.is_remote().then_some(Text::Sentences(sentences))
 }
 
 fn weak_control(run: &Run) -> Option<Text> {

@@ -315,7 +315,7 @@ fn risks(run: &Run, row: &Row) -> Text {
             stall = stall_label(row.worst_stall())
         ));
     }
-    if row.strategy().has_lock() && row.stall_before_write() != Stall::None {
+    if row.strategy().has_lock() && row.stall_before_write() != Stall::None && !run.is_remote() {
         risks.push(text!(
             "risk-holder",
             stall = stall_label(row.stall_before_write())

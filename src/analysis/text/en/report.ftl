@@ -507,6 +507,7 @@ variation-batching = if orders may share a transaction
 variation-no-batching = with one order per transaction
 reason-survived = It did not oversell in these scenarios: { $faults }.
 reason-no-fault = This run tested it under load only. Run "flashlock faults" before you rely on it.
+reason-fault-matrix = No fault can run on a target, so the safety of a fenced lock rests on the fault matrix, which "flashlock faults" repeats.
 reason-throughput = It books { $rate }.
 reason-client-bound = The load generator limited this measurement.
 reason-processor-bound = This machine's processor limited it.

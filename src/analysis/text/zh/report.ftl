@@ -507,6 +507,7 @@ variation-batching = 若允许多单共用一个事务
 variation-no-batching = 若每个事务一单
 reason-survived = 在以下场景中未超卖：{ $faults }。
 reason-no-fault = 本次运行只做了负载测试，采用前请先运行“flashlock faults”。
+reason-fault-matrix = 目标服务上无法注入故障，因此带防护令牌的锁是否安全以故障矩阵为依据，可用“flashlock faults”复现。
 reason-throughput = 吞吐量为{ $rate }。
 reason-client-bound = 该测量受压测客户端限制。
 reason-processor-bound = 它受本机处理器限制。
