@@ -133,6 +133,7 @@ async function createActivities(page, demo) {
     [locked.guard, locked.gate, locked.lock.scope, locked.lock.watchdog],
     ["none", "redis-lua", "sku", false],
   );
+  assert.equal(locked.rehearsal, true);
   assert.deepEqual(locked.rate_limits, { per_sku: { rate_per_s: 0.5, burst: 3 }, shared: true });
   assert.equal((await createWithEveryOption(page, demo, "redis-lua")).booking, "async");
   assert.equal(

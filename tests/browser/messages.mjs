@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import { test } from "node:test";
 
+import { fieldsOf } from "../../src/service/console/assets/schema.js";
 import { Flashlock } from "./process.mjs";
 
 const CONSOLE = "src/service/console";
@@ -30,6 +31,25 @@ test("both languages have every message that a script names", () => {
   const named = read(...files).match(/(?<=\bt\(")[^"]+/g);
   assert.deepEqual(
     named.filter((key) => !english.has(key)),
+    [],
+  );
+});
+
+test("a comparison has a row for every setting", async (t) => {
+  const service = await Flashlock.start(t, "serve", "--without-tokens");
+  const api = await service.call("openapi.json");
+  const fields = fieldsOf(api, api.components.schemas.NewActivity);
+  const paths = fields.map(({ path }) => path);
+  const settings = paths.filter((path) => !paths.some((other) => other.startsWith(`${path}.`)));
+  const conditions = read(`${CONSOLE}/assets/conditions.js`);
+
+  // These appear in a column's heading, or as a part of another row.
+  const elsewhere = /^(id|name|guard|opens_at|closes_at|skus.*)$/;
+  assert(settings.includes("lock.watchdog"));
+  assert.deepEqual(
+    settings.filter(
+      (path) => !elsewhere.test(path) && !RegExp(`\n  "?${path}"?: `).test(conditions),
+    ),
     [],
   );
 });

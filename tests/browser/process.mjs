@@ -5,6 +5,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { randomInt, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import fs from "node:fs";
+import net from "node:net";
 import os from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -53,11 +54,41 @@ export function serve(test, options = ["--without-tokens"]) {
   return Flashlock.start(test, "serve", "--database-url", "sqlite:sale.db", ...options);
 }
 
+/** Starts a Redis server that keeps nothing on disk. Returns its URL, and a function that kills it. */
+export async function startRedis(test) {
+  const host = randomLoopbackHost();
+  const listener = net.createServer().listen(0, host);
+  await once(listener, "listening");
+  const { port } = listener.address();
+  await once(listener.close(), "close");
+
+  const options = ["--bind", host, "--port", port, "--save", ""];
+  const child = spawn(findProgram("redis-server"), options, { cwd: temporaryDirectory() });
+  async function kill() {
+    if (child.kill("SIGKILL")) {
+      await once(child, "exit");
+    }
+  }
+  test.after(kill);
+
+  let output = "";
+  child.stdout.on("data", (chunk) => (output += chunk));
+  await until(() => {
+    assert.equal(child.exitCode, null, output);
+    return output.includes("Ready to accept connections");
+  });
+  return { url: `redis://${host}:${port}`, kill };
+}
+
+function randomLoopbackHost() {
+  return `127.0.${randomInt(1, 8)}.${randomInt(1, 255)}`;
+}
+
 /** `flashlock serve` or `flashlock demo`, with all its files in a directory of its own. */
 export class Flashlock {
   directory = temporaryDirectory();
   /** With an address of its own, nothing else takes the port during a restart. */
-  #address = `127.0.${randomInt(1, 8)}.${randomInt(1, 255)}:0`;
+  #address = `${randomLoopbackHost()}:0`;
   #arguments;
   #child;
 
@@ -112,6 +143,16 @@ export class Flashlock {
     const text = await response.text();
     assert(response.ok, text);
     return JSON.parse(text || "null");
+  }
+
+  /** Changes an activity, which must succeed. */
+  async change(activity, body) {
+    const response = await fetch(`${this.url}v1/activities/${activity}`, {
+      method: "PATCH",
+      headers: { "Content-Type": "application/json", "Idempotency-Key": randomUUID() },
+      body: JSON.stringify(body),
+    });
+    assert(response.ok, await response.text());
   }
 
   executeSql(sql) {

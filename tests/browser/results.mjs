@@ -8,55 +8,14 @@ import path from "node:path";
 import { test } from "node:test";
 
 import { audit, enter, follow, press, see, visit } from "./browser.mjs";
-import { Flashlock, serve, temporaryDirectory, until } from "./process.mjs";
+import { differences, downloadCsv, metric, row, sell } from "./metrics.mjs";
+import { Flashlock, serve, temporaryDirectory } from "./process.mjs";
 
 /** A database from before results were recorded, and its sale with five orders. */
 const EARLIER_RELEASE = {
   database: "tests/fixtures/1bc9cdd/sqlite.sql",
   sale: "00000000-0000-7000-8000-000000000012",
 };
-
-/** Sends `buyers` purchases to a sale, and returns its results once they count all of them. */
-async function sell(service, id, buyers) {
-  const lines = [{ sku: "tea", quantity: 1 }];
-  for (let n = 0; n < buyers; n++) {
-    await service.send(`v1/activities/${id}/orders`, { user_id: `user-${n}`, lines });
-  }
-  return until(async () => {
-    const results = await service.call(`v1/activities/${id}/results`);
-    return results.purchases.reduce((sum, { count }) => sum + count, 0) === buyers && results;
-  });
-}
-
-/** Returns the value beside a label in a list of metrics. */
-function metric(scope, label) {
-  return scope.locator(`.metrics dt:text-is("${label}") + dd`);
-}
-
-/** Returns the values in the first row of the comparison that has this label. */
-async function row(page, label) {
-  const cells = page.locator(`tr:has(> th:text-is("${label}"))`).first().locator("td");
-  await cells.first().waitFor();
-  return cells.allInnerTexts();
-}
-
-/** Downloads the CSV file, and returns an object for each row. */
-async function downloadCsv(page, label) {
-  const [download] = await Promise.all([page.waitForEvent("download"), press(page, label)]);
-  const bytes = fs.readFileSync(await download.path());
-  assert.deepEqual([...bytes.subarray(0, 3)], [0xef, 0xbb, 0xbf]);
-
-  const lines = bytes.subarray(3).toString().trimEnd().split("\r\n");
-  const [headings, ...rows] = lines.map((line) =>
-    [...`${line},`.matchAll(/(?:"((?:[^"]|"")*)"|([^,"]*)),/g)].map(
-      ([, quoted, bare]) => quoted?.replaceAll('""', '"') ?? bare,
-    ),
-  );
-  return rows.map((cells) => {
-    assert.equal(cells.length, headings.length);
-    return Object.fromEntries(headings.map((heading, index) => [heading, cells[index]]));
-  });
-}
 
 test("the form shows published measurements, and the list filters by strategy", async (t) => {
   const service = await serve(t);
@@ -67,15 +26,16 @@ test("the form shows published measurements, and the list filters by strategy", 
   await visit(`${service.url}#/create`, {}, async (page) => {
     await enter(page, { Name: " Spring <b>sale</b> ", SKU: "tea" });
     await page.getByRole("radio", { name: "db-unique-insert" }).check();
+    const selected = page.locator(".notice", { hasText: "db-unique-insert" });
     for (const [label, value] of [
       ["Orders/s", published.orders_per_s],
       ["p99 latency (ms)", published.p99_ms],
       ["Outage if a process is killed (s)", published.process_outage_s],
     ]) {
-      assert.equal(await metric(page, label).innerText(), value.toLocaleString("en"));
+      assert.equal(await metric(selected, label).innerText(), value.toLocaleString("en"));
     }
-    assert.equal(await page.getByText("Outage if a node is killed").count(), 0);
-    await see(page, `The p99 is at ${published.conditions.p99_buyers_per_s} buyers/s`);
+    assert.equal(await selected.getByText("Outage if a node is killed").count(), 0);
+    await see(selected, `The p99 is at ${published.conditions.p99_buyers_per_s} buyers/s`);
     await audit(page, "published");
     await press(page, "Create activity");
     await see(page.getByRole("heading", { level: 1 }), "Spring <b>sale</b>");
@@ -216,5 +176,108 @@ test("a sale of an earlier release has no record, instead of zeros", async (t) =
     const [earlier] = await downloadCsv(page, "Download CSV");
     assert.equal(earlier["Conditions: Record of purchases"], "No record");
     assert.equal(earlier["Purchases: All requests"], "");
+  });
+});
+
+test("a comparison marks every setting that differs, and lists those first", async (t) => {
+  const service = await serve(t);
+  const hour = 3_600_000;
+  const opens_at = new Date(Date.now() + hour).toISOString();
+  const locked = { strategy: "db-unique-insert", opens_at };
+  const plain = await service.createSale("tea", locked);
+  const other = await service.createSale("tea", {
+    ...locked,
+    name: "Two products",
+    skus: [
+      { sku: "tea", stock: 4 },
+      { sku: "<b>;=1", stock: 6, units_per_user_max: 2 },
+    ],
+    lock: { watchdog: false },
+    closes_at: new Date(Date.parse(opens_at) + hour).toISOString(),
+    pay_window_s: 60,
+    units_per_user_max: 3,
+    rate_limits: { per_user: { rate_per_s: 2, burst: 5 }, per_sku: { rate_per_s: 7, burst: 9 } },
+  });
+
+  await visit(`${service.url}#/compare?sales=${plain},${other}`, {}, async (page) => {
+    assert.deepEqual(await differences(page), {
+      Watchdog: ["Yes", "No"],
+      "Scheduled length (min)": ["1,440", "60"],
+      "Number of SKUs": ["1", "2"],
+      "Total stock of each SKU, now": ["tea × 10", "<b>;=1 × 6, tea × 4"],
+      "Limits of single SKUs": ["–", "<b>;=1 ≤ 2"],
+      "Payment window (s)": ["900", "60"],
+      "Units per user": ["10", "3"],
+      "Requests/s per user": ["–", "2"],
+      "Burst per user": ["–", "5"],
+      "Requests/s per SKU": ["–", "7"],
+      "Burst per SKU": ["–", "9"],
+    });
+    assert.deepEqual(await row(page, "Stock"), ["10", "10"]);
+    await audit(page, "differences");
+
+    const sales = await downloadCsv(page, "Download CSV");
+    assert.equal(sales[1]["Conditions: Watchdog"], "No");
+    // A spreadsheet that expects semicolons would evaluate this SKU.
+    assert.doesNotMatch(JSON.stringify(sales), /;=1/);
+  });
+});
+
+test("the time to sell out is shown with the stock that sold in it", async (t) => {
+  const service = await serve(t);
+  const restocked = await service.createSale("tea");
+  const large = await service.createSale("tea", { skus: [{ sku: "tea", stock: 100 }] });
+  await sell(service, restocked, 10);
+  await service.change(restocked, { add: [{ sku: "tea", units: 90 }] });
+
+  await visit(`${service.url}#/activity/${restocked}`, {}, async (page) => {
+    await see(metric(page, "Added after the sell-out"), /^90$/);
+    assert.equal(await metric(page, "Stock").innerText(), "10");
+    assert.equal(await metric(page, "Stock at the sell-out").innerText(), "10");
+
+    await page.goto(`${service.url}#/compare?sales=${restocked},${large}`);
+    assert.deepEqual((await differences(page)).Stock, ["10", "100"]);
+  });
+});
+
+test("a rush stays wide, whatever follows or precedes it", async (t) => {
+  const service = await serve(t);
+  const id = await service.createSale("tea");
+  const results = await sell(service, id, 1);
+  const startMs = Date.parse(results.speed.timeline[0].at);
+  const point = (second, orders) => ({
+    at: new Date(startMs + 1000 * second).toISOString(),
+    orders,
+    refusals: 0,
+  });
+  const rush = (second) => [0, 1, 2].map((offset) => point(second + offset, 100));
+  const steady = (seconds, orders) => Array.from({ length: seconds }, (_, n) => point(n, orders));
+  const cases = [
+    { name: "straggler", timeline: [...rush(0), point(663, 1)], stretches: ["11 min"] },
+    { name: "early", timeline: [point(0, 1), ...rush(7200)], stretches: ["2 h"] },
+    { name: "trickle", timeline: [...rush(0), ...steady(183, 1).slice(3)], stretches: ["3 min"] },
+    { name: "two-rushes", timeline: [...rush(0), ...rush(603)], stretches: ["10 min"] },
+    { name: "outage", timeline: [...steady(40, 100), ...rush(60)], stretches: [] },
+  ];
+
+  await visit(`${service.url}#/activity/${id}`, {}, async (page) => {
+    for (const { name, timeline, stretches } of cases) {
+      const json = { ...results, speed: { ...results.speed, timeline } };
+      await page.route("**/results", (route) => route.fulfill({ json }));
+      await page.reload();
+      const bars = page.locator(".timeline .orders", { hasText: "· 100" });
+      await bars.first().waitFor();
+
+      const widths = await bars.evaluateAll((all) => all.map((it) => it.getBBox().width));
+      const chart = await page.locator(".timeline").boundingBox();
+      assert(widths.reduce((sum, width) => sum + width) > chart.width / 4, name);
+      assert.equal(await page.locator(".timeline .orders").count(), timeline.length, name);
+      const shaded = page.locator(".timeline g").first().locator(".compressed title");
+      assert.deepEqual(await shaded.allTextContents(), stretches, name);
+      if (name === "straggler") {
+        await see(page, "their time is compressed");
+        await audit(page, "straggler");
+      }
+    }
   });
 });

@@ -114,7 +114,10 @@ mod tests {
     fn every_setting_has_a_control_with_a_label_in_both_languages() {
         /// These have no control, or one of their own kind.
         const SPECIAL: [&str; 3] = ["id", "strategy", "skus"];
-        let form = include_str!("assets/create.js");
+        let form = concat!(
+            include_str!("assets/create.js"),
+            include_str!("assets/strategy-picker.js")
+        );
 
         let mut components = Vec::new();
         <Activity as utoipa::ToSchema>::schemas(&mut components);
@@ -130,7 +133,7 @@ mod tests {
                 .trim_end_matches(".burst");
             assert!(
                 form.contains(&format!("(\"{control}\"")),
-                "assets/create.js lacks {control}"
+                "neither assets/create.js nor assets/strategy-picker.js has {control}"
             );
 
             let label = path.replace(['.', '_'], "-");

@@ -1,12 +1,12 @@
 // What an operator can do to an activity. A dialog keeps its idempotency key across retries.
 
-import { activityName, describeStock, hasEnded } from "./activity-labels.js";
-import { isProblem, newId, request, withQuery } from "./api.js";
-import { Attempts, Superseded } from "./attempts.js";
+import { activityLabel, describeStock, hasEnded } from "./activity-labels.js";
+import { findInList, isProblem, newId, request } from "./api.js";
+import { Attempts, Overwrites, Superseded } from "./attempts.js";
 import { confirmAction, perform } from "./dialog.js";
 import { h } from "./dom.js";
 import { field, numberInput, options, textInput } from "./form.js";
-import { describeOrder } from "./orders.js";
+import { describeOrder } from "./order-labels.js";
 import { paragraph, t } from "./text.js";
 import { button } from "./widgets.js";
 
@@ -17,14 +17,19 @@ import { button } from "./widgets.js";
  * @param {{ onChange: () => void, onOrder: () => void }} listeners
  */
 export function activityActions(activity, { onChange, onOrder }) {
+  const changes = [
+    button(t("rename"), () => rename(activity, onChange)),
+    h("a", { class: "button", href: `#/strategy/${activity.id}` }, t("change-strategy")),
+  ];
   if (hasEnded(activity)) {
-    return [];
+    return changes;
   }
   const toggle = activity.state === "PAUSED" ? "resume" : "pause";
   const sendToggle = () => request("POST", `v1/activities/${activity.id}/${toggle}`);
   const buy = button(t("place-order"), () => placeOrder(activity, onOrder));
   buy.disabled = activity.phase !== "OPEN";
   return [
+    changes,
     buy,
     button(t(toggle), () => perform(sendToggle, t(`${toggle}-done`), onChange)),
     button(t("close"), () => close(activity, onChange), "danger"),
@@ -35,10 +40,32 @@ export function activityActions(activity, { onChange, onOrder }) {
  * @param {Activity} activity
  * @param {() => void} onDone
  */
+function rename(activity, onDone) {
+  const overwrites = new Overwrites();
+  const name = textInput({ required: false, value: activity.name });
+  confirmAction({
+    title: t("rename"),
+    explanation: t("rename-hint"),
+    fields: field(t("name"), name, t("name-hint")),
+    async run() {
+      const body = { name: name.value };
+      const headers = overwrites.headers(body);
+      await request("PATCH", `v1/activities/${activity.id}`, { body, headers });
+      return t("rename-done");
+    },
+    onDone,
+  });
+  name.select();
+}
+
+/**
+ * @param {Activity} activity
+ * @param {() => void} onDone
+ */
 function close(activity, onDone) {
   confirmAction({
     title: t("close"),
-    explanation: t("close-hint", { name: activityName(activity) }),
+    explanation: t("close-hint", { name: activityLabel(activity) }),
     kind: "danger",
     async run() {
       await request("POST", `v1/activities/${activity.id}/close`);
@@ -96,10 +123,18 @@ function placeOrder(activity, onDone) {
   const path = `v1/activities/${activity.id}/orders`;
   const user = textInput();
   const sku = skuSelect(activity);
-  const units = numberInput({ value: 1, max: activity.units_per_user_max });
+  const units = numberInput({ value: 1 });
+
+  function limitUnits() {
+    const { units_per_user_max } = activity.skus[sku.selectedIndex];
+    units.max = String(units_per_user_max ?? activity.units_per_user_max);
+  }
+
+  sku.onchange = limitUnits;
+  limitUnits();
   confirmAction({
     title: t("place-order"),
-    explanation: t("place-order-hint"),
+    explanation: activity.rehearsal ? t("place-order-rehearsal") : t("place-order-hint"),
     fields: [field(t("user-id"), user), field(t("sku"), sku), field(t("units"), units)],
     async run() {
       const lines = [{ sku: sku.value, quantity: units.valueAsNumber }];
@@ -123,12 +158,13 @@ function placeOrder(activity, onDone) {
  * @param {string} user
  */
 async function checkNoOrder(activity, user) {
-  /** @type {{ items: Order[] }} */
-  const { items } = await request("GET", withQuery("v1/orders", { user_id: user }));
-  const order = items.find(
-    ({ activity_id, status }) =>
-      activity_id === activity.id && status !== "CLOSED" && status !== "REJECTED",
-  );
+  /** @param {Order} order */
+  const isLive = ({ activity_id, user_id, status }) =>
+    activity_id === activity.id && user_id === user && status !== "CLOSED" && status !== "REJECTED";
+  // The list of a user's orders leaves rehearsals out.
+  const order = activity.rehearsal
+    ? await findInList(`v1/activities/${activity.id}/orders`, {}, isLive)
+    : await findInList("v1/orders", { user_id: user }, isLive);
   if (order) {
     throw new Superseded(paragraph(t("place-order-superseded"), describeOrder(order)));
   }

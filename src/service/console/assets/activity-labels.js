@@ -19,11 +19,16 @@ export function hasEnded({ phase }) {
   return phase === "ENDED" || phase === "CLOSED";
 }
 
-/** @param {Activity} activity */
-export function activityLink(activity) {
+/**
+ * @param {Activity} activity
+ * @param {string} detail What precedes the id, below the name.
+ */
+export function activityLink(activity, detail = strategyLabel(activity)) {
   return [
     h("a", { href: `#/activity/${activity.id}` }, h("strong", {}, activityName(activity))),
-    h("small", {}, `${strategyLabel(activity)} · ${shortId(activity)}`),
+    " ",
+    rehearsalBadge(activity),
+    h("small", {}, `${detail} · ${shortId(activity)}`),
   ];
 }
 
@@ -34,7 +39,14 @@ export function activityLink(activity) {
  * @param {string} name
  */
 export function activityLabel(activity, name = activityName(activity)) {
-  return `${name} · ${shortId(activity)}`;
+  return [name, activity.rehearsal && t("rehearsal"), shortId(activity)]
+    .filter(Boolean)
+    .join(" · ");
+}
+
+/** @param {Activity} activity */
+export function rehearsalBadge({ rehearsal }) {
+  return rehearsal && badge("warning", t("rehearsal"));
 }
 
 /** @param {Activity} activity */
@@ -58,7 +70,7 @@ export function activityName({ name, skus }) {
   return skus.length > NAMED_SKUS_MAX ? `${names} +${skus.length - NAMED_SKUS_MAX}` : names;
 }
 
-/** @param {Activity} activity */
+/** @param {StrategySettings} settings */
 export function strategyLabel({ strategy, guard = "none" }) {
   return guard === "none" ? strategy : `${strategy} + ${guard}`;
 }
@@ -102,7 +114,7 @@ export function totalStock({ skus, available }) {
 /**
  * Lists the total stock of each SKU.
  *
- * @param {Activity} activity
+ * @param {{ skus: SkuStock[] }} activity
  */
 export function describeStock({ skus }) {
   return skus.map(({ sku, stock }) => `${sku} × ${formatNumber(stock)}`).join(", ");

@@ -6,6 +6,7 @@ import {
   hasEnded,
   oversoldUnits,
   phaseBadges,
+  rehearsalBadge,
   stockMeter,
   strategyLabel,
   totalStock,
@@ -13,7 +14,7 @@ import {
 import { activityActions, changeStock } from "./activity-actions.js";
 import { request } from "./api.js";
 import { fill, h, patch } from "./dom.js";
-import { orderTable } from "./orders.js";
+import { ordersOfActivity } from "./orders.js";
 import { liveResults } from "./results.js";
 import { ledger, reconciliation } from "./stock.js";
 import { formatNumber, formatTime, t } from "./text.js";
@@ -54,6 +55,7 @@ export const activityPage = {
         patch(
           live,
           header(item.activity, activityActions(item.activity, { onChange, onOrder })),
+          item.activity.rehearsal && notice("warning", t("rehearsal"), t("rehearsal-hint")),
           oversellNotice(item),
           stats(item),
           card(t("stock"), stockTable(item, onChange)),
@@ -68,10 +70,10 @@ export const activityPage = {
  * @param {Content} actions
  */
 function header(activity, actions) {
-  const period = `${formatTime(activity.opens_at)} – ${formatTime(activity.closes_at)}`;
+  const times = `${formatTime(activity.opens_at)} – ${formatTime(activity.closes_at)}`;
   return pageHeader(
-    [activityName(activity), " ", phaseBadges(activity)],
-    [strategyLabel(activity), h("small", {}, period), h("small", { class: "id" }, activity.id)],
+    [activityName(activity), " ", rehearsalBadge(activity), phaseBadges(activity)],
+    [strategyLabel(activity), h("small", {}, times), h("small", { class: "id" }, activity.id)],
     actions,
   );
 }
@@ -106,7 +108,7 @@ function stockTable({ activity, oversold = {} }, onChange) {
   const available = new Map(activity.available.map(({ sku, units }) => [sku, units]));
   return [
     table(activity.skus, [
-      { heading: t("sku"), cell: ({ sku }) => sku },
+      { heading: t("sku"), cell: skuCell },
       {
         heading: t("available"),
         cell: ({ sku, stock }) =>
@@ -119,6 +121,11 @@ function stockTable({ activity, oversold = {} }, onChange) {
       !hasEnded(activity) && button(t("change-stock"), () => changeStock(activity, onChange)),
     ),
   ];
+}
+
+/** @param {SkuStock} line */
+function skuCell({ sku, units_per_user_max: count }) {
+  return [sku, count !== undefined && h("small", {}, t("sku-limit-value", { count }))];
 }
 
 /**
@@ -135,7 +142,7 @@ function tabs(id, initial, signal) {
   /** @type {[string, (signal: AbortSignal) => Content][]} */
   const named = [
     ["results", (shown) => liveResults(id, shown)],
-    ["orders", () => orderTable(`${path}/orders`)],
+    ["orders", () => ordersOfActivity(id)],
     ["ledger", () => ledger(path)],
     ["reconciliation", () => reconciliation(path)],
     ["settings", () => settings(path)],

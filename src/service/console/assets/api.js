@@ -7,6 +7,7 @@ import { t, translated } from "./text.js";
 const TIMEOUT_MS = 15_000;
 /** A reconciliation sums all orders of its activity. */
 const RECONCILIATION_TIMEOUT_MS = 300_000;
+const PAGE_SIZE_MAX = "1000";
 
 /** A failed request. */
 export class Problem extends Error {
@@ -14,10 +15,12 @@ export class Problem extends Error {
    * @param {string} type The problem type without `/problems/`, or `disconnected`.
    * @param {string} title
    * @param {string} detail
+   * @param {string} [pointer] The JSON Pointer to the invalid field of the request.
    */
-  constructor(type, title, detail) {
+  constructor(type, title, detail, pointer) {
     super(detail);
     this.type = type;
+    this.pointer = pointer;
     this.title = translated(`api-problem-${type}`, title);
   }
 }
@@ -73,8 +76,8 @@ export async function request(method, path, { body, headers } = {}) {
   if (!response.headers.get("Content-Type")?.startsWith("application/problem+json")) {
     throw disconnected(method);
   }
-  const { type, title, detail } = JSON.parse(text);
-  throw new Problem(type.replace("/problems/", ""), title, detail);
+  const { type, title, detail, pointer } = JSON.parse(text);
+  throw new Problem(type.replace("/problems/", ""), title, detail, pointer);
 }
 
 /** @param {string} method */
@@ -94,6 +97,29 @@ export function withQuery(path, parameters) {
     value ? [[name, value]] : [],
   );
   return given.length > 0 ? `${path}?${new URLSearchParams(given)}` : path;
+}
+
+/**
+ * Reads the pages of a list until an item matches, and returns that item.
+ *
+ * @template Item
+ * @param {string} path
+ * @param {Record<string, string>} query
+ * @param {(item: Item) => boolean} matches
+ */
+export async function findInList(path, query, matches) {
+  /** @type {string | undefined} */
+  let cursor;
+  do {
+    /** @type {{ items: Item[], next?: string }} */
+    const page = await request("GET", withQuery(path, { ...query, limit: PAGE_SIZE_MAX, cursor }));
+    const item = page.items.find(matches);
+    if (item) {
+      return item;
+    }
+    cursor = page.next;
+  } while (cursor);
+  return undefined;
 }
 
 /**

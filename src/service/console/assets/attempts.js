@@ -25,6 +25,11 @@ export class Attempts {
   /** @type {Body[]} */
   #uncertain = [];
 
+  /** Whether an earlier attempt may have taken effect. */
+  get isUncertain() {
+    return this.#uncertain.length > 0;
+  }
+
   /**
    * Runs a request, and remembers its body if the outcome is unknown.
    *
@@ -50,5 +55,24 @@ export class Attempts {
    */
   otherThan(body) {
     return this.#uncertain.filter((earlier) => JSON.stringify(earlier) !== JSON.stringify(body));
+  }
+}
+
+/**
+ * The idempotency keys of a form that overwrites values. A retry keeps its key. A correction has a
+ * new one, because its result is the same whether or not the earlier attempt took effect.
+ */
+export class Overwrites {
+  #lastBody = "";
+  #key = "";
+
+  /** @param {object} body */
+  headers(body) {
+    const text = JSON.stringify(body);
+    if (text !== this.#lastBody) {
+      this.#lastBody = text;
+      this.#key = newId();
+    }
+    return { "Idempotency-Key": this.#key };
   }
 }

@@ -3,13 +3,16 @@
 import { activityLabel, activityLink } from "./activity-labels.js";
 import { isProblem } from "./api.js";
 import { COMPARED_MAX, comparedIds, selectForComparison } from "./comparison-picker.js";
+import { saleConditions } from "./conditions.js";
 import { downloadCsv } from "./csv.js";
 import { h } from "./dom.js";
-import { formatValue, metricGroups } from "./metrics.js";
+import { metricGroups } from "./metrics.js";
 import { readResults, recordNotice } from "./results.js";
-import { paragraph, t } from "./text.js";
+import { sideBySide } from "./side-by-side.js";
+import { formatTime, paragraph, t } from "./text.js";
 import { timelineChart } from "./timeline.js";
 import {
+  badge,
   button,
   card,
   deferred,
@@ -58,11 +61,11 @@ async function comparison(ids, reload) {
   const download = button(t("compare-csv"), () => downloadCsv("flashlock-sales.csv", rows(sales)));
   return [
     omissions,
-    notice("accent", t("compare-caveat"), t("compare-caveat-hint")),
+    caveat(sales),
     card(
       "",
       h("div", { class: "buttons toolbar" }, refreshControls(reload), download),
-      sideBySide(sales),
+      saleTable(sales),
       h("small", {}, paragraph(t("compare-dash"), t("results-hint"))),
     ),
     h("h2", {}, t("timeline")),
@@ -94,33 +97,36 @@ async function resultsIfKept(id) {
 }
 
 /** @param {SaleResults[]} sales */
-function sideBySide(sales) {
-  const names = sales.map(({ activity }) => h("th", { scope: "col" }, activityLink(activity)));
-  const labels = sales.map(({ activity }) =>
-    activityLabel(activity, activity.name ?? activity.strategy),
-  );
-  const sections = metricGroups(sales).map(({ title, metrics, needsRecord }, index) => {
-    // The table is several screens long, so each later section labels its columns again.
-    const heading = [
-      h("th", { scope: "rowgroup" }, title),
-      labels.map((label) => h("td", {}, index > 0 && h("small", {}, label))),
-    ];
-    const lines = metrics.map(({ label, read }) => {
-      const cells = sales.map((sale) =>
-        needsRecord && sale.record === "none"
-          ? h("td", { class: "muted" }, t("record-none"))
-          : h("td", {}, formatValue(read(sale))),
-      );
-      return h("tr", {}, h("th", { scope: "row" }, label), cells);
-    });
-    return h("tbody", {}, h("tr", { class: "section" }, heading), lines);
+function caveat(sales) {
+  return sales.every(({ activity }) => activity.rehearsal)
+    ? notice("accent", t("compare-rehearsals"), t("compare-rehearsals-hint"))
+    : notice("accent", t("compare-caveat"), t("compare-caveat-hint"));
+}
+
+/** @param {SaleResults[]} sales */
+function saleTable(sales) {
+  return sideBySide({
+    title: t("compare-title"),
+    corner: t("activity"),
+    subjects: sales,
+    conditions: saleConditions(),
+    heading: ({ activity, periods }) => [
+      activityLink(activity),
+      h("small", {}, formatTime(activity.opens_at)),
+      periods && badge("accent", t("period-count", { count: periods.length })),
+    ],
+    label: columnLabel,
   });
-  const head = h("thead", {}, h("tr", {}, h("th", { scope: "col" }, t("activity")), names));
-  return h(
-    "div",
-    { class: "scroll", role: "region", tabindex: 0, "aria-label": t("compare-title") },
-    h("table", { class: "side-by-side" }, head, sections),
-  );
+}
+
+/**
+ * The rehearsals of a sale differ only in their strategy. A sale with periods has no single one.
+ *
+ * @param {SaleResults} sale
+ */
+function columnLabel({ activity, periods }) {
+  const isKnownByStrategy = !periods && (activity.rehearsal || !activity.name);
+  return isKnownByStrategy ? activityLabel(activity, activity.strategy) : activityLabel(activity);
 }
 
 /**

@@ -1,13 +1,13 @@
 // The form that creates an activity. The API supplies the valid options, defaults and bounds.
 
-import { activityName, describeStock, strategyLabel } from "./activity-labels.js";
+import { activityName, describeStock, rehearsalBadge, strategyLabel } from "./activity-labels.js";
 import { isProblem, request } from "./api.js";
 import { Attempts } from "./attempts.js";
 import { fill, h } from "./dom.js";
-import { choice, field, form, numberInput, submitButton, textInput } from "./form.js";
-import { publishedDetails, publishedSummary } from "./published.js";
-import { readSettings, Settings } from "./settings.js";
-import { formatTime, t, translated } from "./text.js";
+import { field, form, numberInput, submitButton, textInput } from "./form.js";
+import { Settings } from "./settings.js";
+import { strategyPicker } from "./strategy-picker.js";
+import { formatTime, t } from "./text.js";
 import { button, card, deferred, definitions, notice, pageHeader } from "./widgets.js";
 
 /** @type {Page} */
@@ -27,7 +27,7 @@ async function createForm() {
   ]);
   const settings = new Settings(api);
   const sections = [
-    card("", h("div", { class: "name-field" }, settings.text("name"))),
+    card("", h("div", { class: "name-field" }, settings.text("name"), settings.flag("rehearsal"))),
     card(t("stock"), skuEditor(settings)),
     card(t("strategy"), strategyPicker(strategies, settings)),
     card(
@@ -52,9 +52,8 @@ async function createForm() {
   const { id } = attempts;
   const existing = h("div", { role: "alert" });
   const element = form([sections, existing], buttons, async (data) => {
-    const stocks = data.getAll("stock");
-    const skus = data.getAll("sku").map((sku, index) => ({ sku, stock: Number(stocks[index]) }));
-    const body = { id, strategy: data.get("strategy"), skus, ...readSettings(element) };
+    const skus = readSkus(data);
+    const body = { id, strategy: data.get("strategy"), skus, ...settings.read(element) };
     try {
       await attempts.run(body, () => request("POST", "v1/activities", { body }));
     } catch (error) {
@@ -80,7 +79,7 @@ function createdEarlier(activity) {
     t("create-superseded"),
     t("create-superseded-hint"),
     definitions("facts", {
-      [t("name")]: activityName(activity),
+      [t("name")]: [activityName(activity), " ", rehearsalBadge(activity)],
       [t("stock")]: describeStock(activity),
       [t("strategy")]: strategyLabel(activity),
       [t("opens-at")]: formatTime(activity.opens_at),
@@ -98,6 +97,11 @@ function skuEditor(settings) {
   function addLine() {
     const sku = textInput({ name: "sku" });
     const stock = numberInput({ name: "stock", value: 100, ...settings.bounds("skus[].stock") });
+    const limit = numberInput({
+      name: "limit",
+      required: false,
+      ...settings.bounds("skus[].units_per_user_max"),
+    });
     const remove = button(t("sku-remove"), () => {
       line.remove();
       add.focus();
@@ -107,6 +111,7 @@ function skuEditor(settings) {
       { class: "sku-line" },
       field(t("sku"), sku),
       field(t("units"), stock),
+      field(t("sku-limit"), limit),
       remove,
     );
     lines.append(line);
@@ -114,74 +119,18 @@ function skuEditor(settings) {
   }
 
   addLine();
-  return [lines, add];
+  return [lines, h("div", { class: "buttons" }, add, h("small", {}, t("sku-limit-hint")))];
 }
 
-/**
- * @param {Strategy[]} strategies
- * @param {Settings} settings
- */
-function strategyPicker(strategies, settings) {
-  const available = strategies.filter((strategy) => strategy.available);
-  const unavailable = strategies.filter((strategy) => !strategy.available);
-  const details = h("div", {}, strategyDetails(available[0], settings));
-
-  const choices = available.map((strategy, index) => {
-    const { name, method } = strategy;
-    const onchange = () => fill(details, strategyDetails(strategy, settings));
-    const input = { type: "radio", name: "strategy", value: name, checked: index === 0, onchange };
-    const hint = [translated(`api-method-${name}`, method), publishedSummary(strategy)];
-    return choice(input, h("strong", {}, name), hint);
-  });
-  return [
-    h("fieldset", { class: "choices", "aria-label": t("strategy") }, choices),
-    details,
-    unavailable.length > 0 &&
-      h(
-        "details",
-        { class: "muted" },
-        h("summary", {}, t("strategies-unavailable", { count: unavailable.length })),
-        h(
-          "ul",
-          { lang: "en" },
-          unavailable.map(({ missing }) => h("li", {}, missing)),
-        ),
-      ),
-  ];
-}
-
-/**
- * Explains a strategy, and offers the settings that it supports.
- *
- * @param {Strategy} strategy
- * @param {Settings} settings
- */
-function strategyDetails(strategy, settings) {
-  const { name, choose_it_for, on_failure, options } = strategy;
-  const supported = new Set(options);
-  const guards = supported.has("no-guard") ? ["fence", "lease", "none"] : ["fence", "lease"];
-  const profile = definitions("facts", {
-    [t("strategy-use-case")]: translated(`use-case-${name}`, choose_it_for),
-    [t("strategy-on-failure")]: translated(`api-failure-${name}`, on_failure),
-  });
-  return [
-    h("div", { class: "notice accent" }, h("strong", {}, name), profile, publishedDetails(strategy)),
-    h(
-      "div",
-      { class: "fields" },
-      supported.has("async-booking") && settings.select("booking", ["sync", "async"]),
-      supported.has("deduct-on-payment") && settings.select("deduct", ["on-order", "on-payment"]),
-      supported.has("buckets") && settings.number("buckets"),
-      supported.has("sku-locks") && settings.select("lock.scope", ["activity", "sku"]),
-      supported.has("lock-settings") && [
-        settings.select("guard", guards),
-        settings.number("lock.ttl_ms"),
-        settings.number("lock.wait_ms"),
-        settings.flag("lock.watchdog"),
-      ],
-      supported.has("gate") && settings.flag("gate", "redis-lua"),
-    ),
-  ];
+/** @param {FormData} data */
+function readSkus(data) {
+  const stocks = data.getAll("stock");
+  const limits = data.getAll("limit");
+  return data.getAll("sku").map((sku, index) => ({
+    sku,
+    stock: Number(stocks[index]),
+    units_per_user_max: limits[index] ? Number(limits[index]) : undefined,
+  }));
 }
 
 /**

@@ -4,6 +4,7 @@ import { isProblem, request } from "./api.js";
 import { Superseded } from "./attempts.js";
 import { confirmAction } from "./dialog.js";
 import { fill, h } from "./dom.js";
+import { OrderActivities } from "./order-activities.js";
 import { MISSING, t } from "./text.js";
 import { button, card, codeBlock, emptyState, idLink, pagedTable, pageHeader } from "./widgets.js";
 
@@ -24,19 +25,25 @@ function firstPage() {
 
 /**
  * @param {() => void} reload
- * @returns {Column<DeadLetter>[]}
+ * @param {DeadLetter[]} letters
+ * @returns {Promise<Column<DeadLetter>[]>}
  */
-function columns(reload) {
+async function columns(reload, letters) {
+  const activities = await OrderActivities.read(letters.map(({ order_id }) => order_id));
+  /** @param {DeadLetter} letter */
+  const subject = ({ id, order_id, payload }) =>
+    activities.facts(order_id, { [t("event")]: payload.type ?? id });
   return [
     { heading: t("event"), class: "wide", cell: eventDetails },
     { heading: t("order"), cell: ({ order_id }) => idLink("orders", order_id) },
+    { heading: t("activity"), cell: ({ order_id }) => activities.link(order_id) },
     { heading: t("last-error"), cell: ({ last_error }) => last_error ?? MISSING },
     {
       heading: t("actions"),
       class: "actions",
       cell: (letter) => [
-        button(t("replay"), () => replay(letter, reload)),
-        button(t("discard"), () => discard(letter, reload)),
+        button(t("replay"), () => replay(letter, subject(letter), reload)),
+        button(t("discard"), () => discard(letter, subject(letter), reload)),
       ],
     },
   ];
@@ -54,12 +61,14 @@ function eventDetails({ id, payload }) {
 
 /**
  * @param {DeadLetter} letter
+ * @param {Content} subject
  * @param {() => void} onDone
  */
-function replay({ id }, onDone) {
+function replay({ id }, subject, onDone) {
   confirmAction({
     title: t("replay"),
     explanation: t("replay-hint"),
+    subject,
     async run() {
       await resolve(id, "replay");
       return t("replay-done");
@@ -84,12 +93,14 @@ function replayAll(onDone) {
 
 /**
  * @param {DeadLetter} letter
+ * @param {Content} subject
  * @param {() => void} onDone
  */
-function discard({ id }, onDone) {
+function discard({ id }, subject, onDone) {
   confirmAction({
     title: t("discard"),
     explanation: t("discard-hint"),
+    subject,
     kind: "danger",
     async run() {
       await resolve(id, "discard");

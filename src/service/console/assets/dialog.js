@@ -12,7 +12,7 @@ const TOAST_MS = 6000;
 export const toasts = h("div", { class: "toasts", role: "status" });
 
 /** @param {HTMLElement} message */
-function toast(message) {
+export function toast(message) {
   fill(toasts, message);
   setTimeout(() => message.remove(), TOAST_MS);
 }
@@ -41,12 +41,13 @@ export async function perform(run, success, onDone) {
  * @param {object} action
  * @param {string} action.title Also the label of the button that confirms.
  * @param {string} action.explanation
+ * @param {Content} [action.subject] Identifies what the action applies to.
  * @param {Content} [action.fields]
  * @param {"primary" | "danger"} [action.kind]
  * @param {(data: FormData) => Promise<string>} action.run Returns the message to show.
  * @param {() => void} action.onDone Runs after any attempt that may have changed or revealed something.
  */
-export function confirmAction({ title, explanation, fields, kind, run, onDone }) {
+export function confirmAction({ title, explanation, subject, fields, kind, run, onDone }) {
   const dialog = h("dialog", { "aria-label": title, onclose });
   const buttons = [button(t("back"), () => dialog.close()), submitButton(title, kind)];
   let hasFailed = false;
@@ -92,7 +93,7 @@ export function confirmAction({ title, explanation, fields, kind, run, onDone })
     dismiss.focus();
   }
 
-  fill(dialog, h("h2", {}, title), h("p", {}, explanation), form(fields, buttons, submit));
+  fill(dialog, h("h2", {}, title), h("p", {}, explanation), subject, form(fields, buttons, submit));
   fill(toasts);
   document.body.append(dialog);
   dialog.showModal();

@@ -1,25 +1,29 @@
 // Labels the values in the results of sales. A sale's page, the comparison and its CSV all list these.
 
-import { phaseLabel, strategyLabel, totalStock } from "./activity-labels.js";
-import { formatNumber, MISSING, t, translated } from "./text.js";
+import { saleConditions } from "./conditions.js";
+import { t, translated } from "./text.js";
 
 /**
- * @typedef {string | number | undefined} Value Undefined if it is unknown or does not apply.
- * @typedef {{ label: string, read(sale: SaleResults): Value }} Metric
- * @typedef {{ title: string, metrics: Metric[], needsRecord?: boolean }} MetricGroup
- */
-
-/**
- * Returns the metrics that at least one of the sales has.
+ * Returns the conditions and the metrics that at least one of the sales has. The lists of SKUs are
+ * left out.
  *
  * @param {SaleResults[]} sales
- * @returns {MetricGroup[]}
  */
 export function metricGroups(sales) {
-  const groups = [
-    conditions(),
+  const conditions = saleConditions().filter(({ namesSkus }) => !namesSkus);
+  const groups = [{ title: t("conditions"), metrics: conditions }, ...measurementGroups(sales)];
+  return knownMetrics(groups, sales);
+}
+
+/**
+ * @param {Measurements[]} sales Sales, or the periods of one.
+ * @returns {MetricGroup<Measurements>[]}
+ */
+export function measurementGroups(sales) {
+  return [
     purchases(sales),
     speed(),
+    orderCounts(),
     distribution(t("latency-winners"), (sale) => sale.latency_ms?.winners),
     distribution(t("latency-losers"), (sale) => sale.latency_ms?.losers),
     distribution(t("lock-wait"), (sale) => sale.contention?.lock_wait_ms),
@@ -27,55 +31,26 @@ export function metricGroups(sales) {
     distribution(t("batch-sizes"), (sale) => sale.contention?.batch_size),
     contention(),
   ];
-  /** @param {Metric} metric */
-  const isKnown = (metric) => sales.some((sale) => metric.read(sale) !== undefined);
+}
+
+/**
+ * Keeps the metrics that at least one of the subjects has, and the groups that still have any.
+ *
+ * @template Subject
+ * @param {MetricGroup<Subject>[]} groups
+ * @param {Subject[]} subjects
+ */
+export function knownMetrics(groups, subjects) {
+  /** @param {Metric<Subject>} metric */
+  const isKnown = (metric) => subjects.some((subject) => metric.read(subject) !== undefined);
   return groups
     .map((group) => ({ ...group, metrics: group.metrics.filter(isKnown) }))
     .filter(({ metrics }) => metrics.length > 0);
 }
 
-/** @param {Value} value */
-export function formatValue(value) {
-  return typeof value === "number" ? formatNumber(value) : (value ?? MISSING);
-}
-
-/** @returns {MetricGroup} */
-function conditions() {
-  /**
-   * @param {string} key
-   * @param {(activity: Activity) => Value} read
-   * @returns {Metric}
-   */
-  const setting = (key, read) => ({ label: t(key), read: (sale) => read(sale.activity) });
-  const metrics = [
-    setting("strategy", strategyLabel),
-    setting("phase", phaseLabel),
-    setting("stock", (activity) => totalStock(activity).total),
-    setting("booking", ({ booking }) => t(`booking-${booking}`)),
-    setting("deduct", ({ deduct = "on-order" }) => t(`deduct-${deduct}`)),
-    setting("batch-max", ({ batch_max }) => batch_max),
-    setting("buckets", ({ buckets }) => buckets),
-    setting("gate", ({ gate }) => gate && t("yes")),
-    setting("lock-scope", ({ lock }) => lock && t(`lock-scope-${lock.scope ?? "activity"}`)),
-    setting("lock-ttl-ms", ({ lock }) => lock?.ttl_ms),
-    setting("lock-wait-ms", ({ lock }) => lock?.wait_ms),
-    setting("limits", ({ limits = true }) => (limits ? t("yes") : t("no"))),
-    setting("rate-limits-per-user-rate-per-s", (it) => it.rate_limits?.per_user?.rate_per_s),
-    setting("rate-limits-per-sku-rate-per-s", (it) => it.rate_limits?.per_sku?.rate_per_s),
-  ];
-  return {
-    title: t("conditions"),
-    metrics: [
-      ...metrics,
-      { label: t("processes"), read: (sale) => sale.processes },
-      { label: t("record"), read: (sale) => t(`record-${sale.record}`) },
-    ],
-  };
-}
-
 /**
- * @param {SaleResults[]} sales
- * @returns {MetricGroup}
+ * @param {Measurements[]} sales
+ * @returns {MetricGroup<Measurements>}
  */
 function purchases(sales) {
   const counts = sales.flatMap((sale) => sale.purchases ?? []);
@@ -83,18 +58,18 @@ function purchases(sales) {
   const statuses = new Map(counts.map(({ outcome, status }) => [outcome, status]));
   const outcomes = [...statuses].flatMap(([outcome, status]) => {
     const name = translated(`outcome-${outcome}`, translated(`api-problem-${outcome}`, outcome));
-    /** @param {SaleResults} sale */
+    /** @param {Measurements} sale */
     const entries = (sale) => sale.purchases?.filter((entry) => entry.outcome === outcome);
     const causes = new Set(sales.flatMap((sale) => Object.keys(entries(sale)?.[0]?.causes ?? {})));
     return [
       {
         label: t("outcome-with-status", { name, status }),
-        /** @param {SaleResults} sale */
+        /** @param {Measurements} sale */
         read: (sale) => sum(entries(sale)),
       },
       ...[...causes].sort().map((cause) => ({
         label: t("outcome-with-cause", { name, cause }),
-        /** @param {SaleResults} sale */
+        /** @param {Measurements} sale */
         read: (sale) => sum(entries(sale)?.map((entry) => ({ count: entry.causes?.[cause] ?? 0 }))),
       })),
     ];
@@ -111,7 +86,7 @@ function sum(entries) {
   return entries?.reduce((total, { count }) => total + count, 0);
 }
 
-/** @returns {MetricGroup} */
+/** @returns {MetricGroup<Measurements>} */
 function speed() {
   return {
     title: t("speed"),
@@ -119,14 +94,30 @@ function speed() {
       { label: t("speed-orders"), read: (sale) => sale.speed.orders },
       { label: t("speed-peak"), read: (sale) => sale.speed.peak_orders_per_s },
       { label: t("speed-sell-out"), read: (sale) => sale.speed.time_to_sell_out_s },
+      { label: t("speed-sell-out-stock"), read: (sale) => sale.speed.stock_at_sell_out },
+    ],
+  };
+}
+
+/** @returns {MetricGroup<Measurements>} */
+function orderCounts() {
+  return {
+    title: t("order-counts"),
+    metrics: [
+      { label: t("status-PENDING_PAYMENT"), read: (sale) => sale.orders?.pending_payment },
+      { label: t("status-PAID"), read: (sale) => sale.orders?.paid },
+      { label: t("reason-timeout"), read: (sale) => sale.orders?.expired },
+      { label: t("reason-user"), read: (sale) => sale.orders?.cancelled },
+      { label: t("order-counts-refunded"), read: (sale) => sale.orders?.refunded },
+      { label: t("order-counts-sold-out"), read: (sale) => sale.orders?.sold_out },
     ],
   };
 }
 
 /**
  * @param {string} title
- * @param {(sale: SaleResults) => Distribution | undefined} select
- * @returns {MetricGroup}
+ * @param {(sale: Measurements) => Distribution | undefined} select
+ * @returns {MetricGroup<Measurements>}
  */
 function distribution(title, select) {
   return {
@@ -141,7 +132,7 @@ function distribution(title, select) {
   };
 }
 
-/** @returns {MetricGroup} */
+/** @returns {MetricGroup<Measurements>} */
 function contention() {
   return {
     title: t("contention"),

@@ -1,31 +1,16 @@
-// Finds and lists orders, and pays, cancels or refunds them.
+// Finds and lists orders.
 
 import { request, withQuery } from "./api.js";
-import { Attempts, Superseded } from "./attempts.js";
-import { confirmAction } from "./dialog.js";
 import { fill, h } from "./dom.js";
-import { choice, field, form, submitButton, textInput } from "./form.js";
-import { formatTime, paragraph, t, translated } from "./text.js";
-import {
-  badge,
-  button,
-  card,
-  deferred,
-  emptyState,
-  idLink,
-  pagedTable,
-  pageHeader,
-  table,
-} from "./widgets.js";
+import { field, form, options, submitButton, textInput } from "./form.js";
+import { orderActions } from "./order-actions.js";
+import { OrderActivities } from "./order-activities.js";
+import { orderItems, paymentDetails, statusBadge } from "./order-labels.js";
+import { formatTime, t } from "./text.js";
+import { card, deferred, emptyState, idLink, pagedTable, pageHeader, table } from "./widgets.js";
 
-/** @type {Record<Order["status"], Tone>} */
-const STATUS_TONES = {
-  ACCEPTED: "accent",
-  PENDING_PAYMENT: "warning",
-  PAID: "good",
-  CLOSED: "neutral",
-  REJECTED: "bad",
-};
+/** The statuses by which the API lists orders. A queued order is only in Redis. */
+const LISTED_STATUSES = ["PENDING_PAYMENT", "PAID", "CLOSED", "REJECTED"];
 
 /** @type {Page} */
 export const ordersPage = {
@@ -53,7 +38,7 @@ export const ordersPage = {
 /** @param {string} user */
 function ordersOfUser(user) {
   return user
-    ? orderTable("v1/orders", { user_id: user })
+    ? pagedTable({ path: "v1/orders", query: { user_id: user }, columns, empty: noOrders() })
     : emptyState(t("search-empty"), t("search-empty-hint"));
 }
 
@@ -63,171 +48,81 @@ function ordersWithId(id) {
     if (!id.includes(".")) {
       /** @type {Order[]} */
       const orders = await request("GET", withQuery("v1/orders/search", { short_id: id }));
-      return orders.length > 0
-        ? table(orders, columns(reload))
-        : emptyState(t("orders-empty"), t("orders-empty-hint"));
+      return orders.length > 0 ? table(orders, await columns(reload, orders)) : noOrders();
     }
     /** @type {Order} */
     const order = await request("GET", `v1/orders/${encodeURIComponent(id)}`);
-    return [h("p", { class: "muted" }, h("code", {}, order.id)), table([order], columns(reload))];
+    return [
+      h("p", { class: "muted" }, h("code", {}, order.id)),
+      table([order], await columns(reload, [order])),
+    ];
   });
 }
 
 /**
- * @param {string} path
- * @param {Record<string, string>} [query]
+ * Lists an activity's orders below a filter by status, which it keeps in the URL.
+ *
+ * @param {string} id
  */
-export function orderTable(path, query) {
-  const empty = emptyState(t("orders-empty"), t("orders-empty-hint"));
-  return pagedTable({ path, query, columns, empty });
+export function ordersOfActivity(id) {
+  const path = `v1/activities/${id}/orders`;
+  const list = h("div");
+  const status = h(
+    "select",
+    { onchange },
+    h("option", { value: "" }, t("all-statuses")),
+    options(LISTED_STATUSES, (name) => t(`status-${name}`)),
+  );
+
+  function onchange() {
+    const url = withQuery(`#/activity/${id}`, { tab: "orders", status: status.value });
+    history.replaceState(null, "", url);
+    show();
+  }
+
+  function show() {
+    const empty = status.value ? emptyState(t("orders-none-with-status"), "") : noOrders();
+    const query = { status: status.value };
+    fill(list, pagedTable({ path, query, columns: columnsWithoutActivity, empty }));
+  }
+
+  const initial = new URLSearchParams(location.hash.split("?")[1]).get("status") ?? "";
+  status.value = LISTED_STATUSES.includes(initial) ? initial : "";
+  show();
+  return [h("div", { class: "list-controls" }, field(t("status"), status)), list];
+}
+
+function noOrders() {
+  return emptyState(t("orders-empty"), t("orders-empty-hint"));
 }
 
 /**
  * @param {() => void} reload
- * @returns {Column<Order>[]}
+ * @param {Order[]} orders
+ * @returns {Promise<Column<Order>[]>}
  */
-function columns(reload) {
+async function columns(reload, orders) {
+  const activities = await OrderActivities.read(orders.map(({ id }) => id));
   return [
     { heading: t("order"), cell: ({ id }) => idLink("orders", id) },
-    { heading: t("activity"), cell: ({ activity_id }) => idLink("activity", activity_id) },
+    { heading: t("activity"), cell: ({ id }) => activities.link(id) },
     { heading: t("user"), cell: ({ user_id }) => user_id },
-    { heading: t("items"), cell: (order) => items(order).map((item) => h("div", {}, item)) },
+    { heading: t("items"), cell: (order) => orderItems(order).map((item) => h("div", {}, item)) },
     { heading: t("status"), cell: statusBadge },
     { heading: t("created-at"), cell: ({ created_at }) => formatTime(created_at) },
-    { heading: t("actions"), class: "actions", cell: (order) => actions(order, reload) },
+    { heading: t("payment"), cell: paymentDetails },
+    {
+      heading: t("actions"),
+      class: "actions",
+      cell: (order) => orderActions(order, activities, reload),
+    },
   ];
 }
 
-/** @param {Order} order */
-function items({ lines }) {
-  return lines.map(({ sku, quantity }) => `${sku} × ${quantity}`);
-}
-
 /**
- * States in a sentence what an order is now.
- *
- * @param {Order} order
+ * @param {() => void} reload
+ * @param {Order[]} orders
  */
-export function describeOrder(order) {
-  const { user_id: user, status, reason, closed_at } = order;
-  const subject = { user, items: items(order).join(", ") };
-  return reason && closed_at
-    ? t("order-closed-at", { ...subject, time: formatTime(closed_at), reason: reasonLabel(reason) })
-    : t("order-has-status", { ...subject, status: t(`status-${status}`) });
-}
-
-/**
- * Reads an order again. The API responds to a repeated cancellation or refund as it does to the
- * first, so only a read beforehand shows that someone else has acted since the table was loaded.
- *
- * @param {Order} order
- * @returns {Promise<Order>}
- */
-function reread({ id }) {
-  return request("GET", `v1/orders/${id}`);
-}
-
-/** @param {Order} order */
-function statusBadge({ status, reason }) {
-  return [
-    badge(STATUS_TONES[status], t(`status-${status}`)),
-    reason && h("small", {}, reasonLabel(reason)),
-  ];
-}
-
-/** @param {string} reason Why an order was closed or rejected, or why the stock changed. */
-export function reasonLabel(reason) {
-  return translated(`reason-${reason}`, translated(`api-problem-${reason}`, reason));
-}
-
-/**
- * @param {Order} order
- * @param {() => void} onDone
- */
-function actions(order, onDone) {
-  if (order.status === "PENDING_PAYMENT") {
-    return [
-      button(t("pay"), () => pay(order, onDone)),
-      button(t("cancel"), () => cancel(order, onDone)),
-    ];
-  }
-  if (order.status === "ACCEPTED") {
-    return button(t("cancel"), () => cancel(order, onDone));
-  }
-  return order.status === "PAID" && button(t("refund"), () => refund(order, onDone));
-}
-
-/**
- * @param {Order} order
- * @param {() => void} onDone
- */
-function pay(order, onDone) {
-  /** @type {Attempts<{ provider_txn: string }>} */
-  const attempts = new Attempts();
-  const path = `v1/orders/${order.id}/payments`;
-  const provider = textInput();
-  const transaction = textInput();
-  confirmAction({
-    title: t("pay"),
-    explanation: t("pay-hint", { user: order.user_id }),
-    fields: [field(t("provider"), provider), field(t("transaction"), transaction)],
-    async run() {
-      const body = { provider: provider.value, provider_txn: transaction.value };
-      // A corrected transaction would be a second payment, with a refund that nobody is owed.
-      const [earlier] = attempts.otherThan(body);
-      const current = earlier && (await reread(order));
-      if (current && current.status !== "PENDING_PAYMENT") {
-        const hint = t("pay-superseded", { transaction: earlier.provider_txn });
-        throw new Superseded(paragraph(describeOrder(current), hint));
-      }
-      /** @type {{ outcome: string }} */
-      const { outcome } = await attempts.run(body, () => request("POST", path, { body }));
-      return t(`payment-${outcome}`);
-    },
-    onDone,
-  });
-}
-
-/**
- * @param {Order} order
- * @param {() => void} onDone
- */
-function cancel(order, onDone) {
-  confirmAction({
-    title: t("cancel"),
-    explanation: t("cancel-hint", { user: order.user_id }),
-    kind: "danger",
-    async run() {
-      const current = await reread(order);
-      if (current.status !== "PENDING_PAYMENT" && current.status !== "ACCEPTED") {
-        throw new Superseded(describeOrder(current));
-      }
-      await request("POST", `v1/orders/${order.id}/cancel`, { body: {} });
-      return t("cancel-done");
-    },
-    onDone,
-  });
-}
-
-/**
- * @param {Order} order
- * @param {() => void} onDone
- */
-function refund(order, onDone) {
-  confirmAction({
-    title: t("refund"),
-    explanation: t("refund-hint", { user: order.user_id }),
-    fields: choice({ name: "restock", checked: true }, t("restock"), t("restock-hint")),
-    kind: "danger",
-    async run(data) {
-      const current = await reread(order);
-      if (current.status !== "PAID") {
-        throw new Superseded(paragraph(describeOrder(current), t("refund-superseded")));
-      }
-      const body = { restock: data.has("restock") };
-      await request("POST", `v1/orders/${order.id}/refund`, { body });
-      return t("refund-done");
-    },
-    onDone,
-  });
+async function columnsWithoutActivity(reload, orders) {
+  return (await columns(reload, orders)).filter(({ heading }) => heading !== t("activity"));
 }

@@ -2,6 +2,7 @@
 
 import { activitiesPage } from "./activities.js";
 import { activityPage } from "./activity.js";
+import { changeStrategyPage } from "./change-strategy.js";
 import { comparisonPage } from "./comparison.js";
 import { createPage } from "./create.js";
 import { deadLettersPage } from "./dead-letters.js";
@@ -11,6 +12,7 @@ import { refundsPage } from "./refunds.js";
 export const PAGES = [
   activitiesPage,
   activityPage,
+  changeStrategyPage,
   comparisonPage,
   createPage,
   ordersPage,

@@ -1,12 +1,11 @@
 // The payments that must be returned to their payers.
 
-import { request, withQuery } from "./api.js";
+import { findInList, request } from "./api.js";
 import { Superseded } from "./attempts.js";
 import { confirmAction } from "./dialog.js";
+import { OrderActivities } from "./order-activities.js";
 import { formatTime, t } from "./text.js";
 import { button, card, emptyState, idLink, pagedTable, pageHeader } from "./widgets.js";
-
-const PAGE_SIZE_MAX = "1000";
 
 /** @type {Page} */
 export const refundsPage = {
@@ -20,30 +19,35 @@ export const refundsPage = {
 
 /**
  * @param {() => void} reload
- * @returns {Column<Refund>[]}
+ * @param {Refund[]} refunds
+ * @returns {Promise<Column<Refund>[]>}
  */
-function columns(reload) {
+async function columns(reload, refunds) {
+  const activities = await OrderActivities.read(refunds.map(({ order_id }) => order_id));
   return [
     { heading: t("order"), cell: ({ order_id }) => idLink("orders", order_id) },
+    { heading: t("activity"), cell: ({ order_id }) => activities.link(order_id) },
     { heading: t("provider"), cell: ({ provider }) => provider },
     { heading: t("transaction"), cell: ({ provider_txn }) => provider_txn },
     { heading: t("paid-at"), cell: ({ created_at }) => formatTime(created_at) },
     {
       heading: t("actions"),
       class: "actions",
-      cell: (refund) => button(t("finish-refund"), () => finish(refund, reload)),
+      cell: (refund) => button(t("finish-refund"), () => finish(refund, activities, reload)),
     },
   ];
 }
 
 /**
  * @param {Refund} refund
+ * @param {OrderActivities} activities
  * @param {() => void} onDone
  */
-function finish({ id, provider, provider_txn }, onDone) {
+function finish({ id, order_id, provider, provider_txn }, activities, onDone) {
   confirmAction({
     title: t("finish-refund"),
     explanation: t("finish-refund-hint", { provider, transaction: provider_txn }),
+    subject: activities.facts(order_id),
     async run() {
       if (!(await isDue(id))) {
         throw new Superseded(t("finish-refund-superseded", { transaction: provider_txn }));
@@ -62,15 +66,7 @@ function finish({ id, provider, provider_txn }, onDone) {
  * @param {string} id
  */
 async function isDue(id) {
-  /** @type {string | undefined} */
-  let cursor;
-  do {
-    /** @type {{ items: Refund[], next?: string }} */
-    const page = await request("GET", withQuery("v1/refunds", { limit: PAGE_SIZE_MAX, cursor }));
-    if (page.items.some((refund) => refund.id === id)) {
-      return true;
-    }
-    cursor = page.next;
-  } while (cursor);
-  return false;
+  /** @param {Refund} refund */
+  const matches = (refund) => refund.id === id;
+  return (await findInList("v1/refunds", {}, matches)) !== undefined;
 }

@@ -3,14 +3,15 @@
 import { hasEnded } from "./activity-labels.js";
 import { poll, request } from "./api.js";
 import { h, patch } from "./dom.js";
-import { formatValue, metricGroups } from "./metrics.js";
-import { t } from "./text.js";
+import { metricGroups } from "./metrics.js";
+import { periodTable } from "./periods.js";
+import { formatValue, t } from "./text.js";
 import { timelineChart } from "./timeline.js";
 import { definitions, errorNotice, notice, spinner } from "./widgets.js";
 
 /** The service's results lag by up to this time. */
 const POLL_INTERVAL_MS = 2000;
-/** Processes store their last purchases shortly after a sale ends. Then nothing changes any more. */
+/** Processes store their last purchases shortly after a sale ends. Then only unpaid orders change. */
 const READS_AFTER_END = 4;
 
 /**
@@ -38,7 +39,7 @@ export function liveResults(id, signal) {
     }
     try {
       const results = await readResults(id);
-      readsAfterEnd += Number(hasEnded(results.activity));
+      readsAfterEnd += Number(hasEnded(results.activity) && !results.orders?.pending_payment);
       patch(failure);
       patch(values, resultsView(results));
     } catch (error) {
@@ -62,6 +63,7 @@ function resultsView(results) {
     h("h2", {}, t("timeline")),
     timelineChart(results),
     h("div", { class: "metric-groups" }, groups),
+    results.periods && h("div", { class: "periods" }, periodTable(results.periods, results)),
     h("small", {}, t("results-hint")),
   ];
 }

@@ -3,14 +3,21 @@
 import { fill, h } from "./dom.js";
 import { choice, field, options, textInput } from "./form.js";
 import { fieldsOf, typeOf } from "./schema.js";
-import { t } from "./text.js";
+import { formatValue, t } from "./text.js";
+
+/** @typedef {HTMLInputElement | HTMLSelectElement} Control */
 
 /** Builds controls with the defaults and bounds of the OpenAPI document. */
 export class Settings {
   #fields;
+  #activity;
 
-  /** @param {OpenApi} api */
-  constructor(api) {
+  /**
+   * @param {OpenApi} api
+   * @param {Activity} [activity] The activity to change, with whose values the controls start.
+   */
+  constructor(api, activity) {
+    this.#activity = activity;
     this.#fields = fieldsOf(api, api.components.schemas.NewActivity);
   }
 
@@ -43,13 +50,13 @@ export class Settings {
   }
 
   /**
-   * Builds a list whose hint explains the selected value.
+   * Builds a list whose hint explains the selected value. The first value is the default.
    *
    * @param {string} path
    * @param {string[]} values
    */
   select(path, values) {
-    const key = messageKey(path);
+    const key = settingKey(path);
     const hint = h("span");
     const onchange = () => fill(hint, t(`${key}-${list.value}-hint`));
     const list = h(
@@ -57,6 +64,7 @@ export class Settings {
       { "data-setting": path, onchange },
       options(values, (value) => t(`${key}-${value}`)),
     );
+    list.selectedIndex = Math.max(0, values.indexOf(String(this.#current(path))));
     onchange();
     return field(t(key), list, hint);
   }
@@ -66,8 +74,8 @@ export class Settings {
    * @param {string} [value] What the checked box stands for, if the setting is not a boolean.
    */
   flag(path, value) {
-    const key = messageKey(path);
-    const checked = this.#schema(path).default === true;
+    const key = settingKey(path);
+    const checked = Boolean(this.#current(path) ?? this.#schema(path).default);
     return choice({ "data-setting": path, checked, value }, t(key), t(`${key}-hint`));
   }
 
@@ -84,10 +92,73 @@ export class Settings {
     return [labelled(paths[0], rate), labelled(paths[1], burst)];
   }
 
+  /**
+   * Returns the settings of a form as nested objects. Empty ones are left out.
+   *
+   * @param {HTMLFormElement} form
+   */
+  read(form) {
+    /** @type {Record<string, unknown>} */
+    const settings = {};
+    for (const { path, control } of controlsIn(form)) {
+      // A new activity has no value that turns a gate off, but a change must state it.
+      const isImplied = !this.#activity && isCheckbox(control) && this.#isDefault(path, control);
+      if (control.value !== "" && !isImplied) {
+        assign(settings, path.split("."), valueOf(control));
+      }
+    }
+    return settings;
+  }
+
+  /**
+   * Describes each setting within an element whose value is not the default.
+   *
+   * @param {HTMLElement} element
+   */
+  describeChoices(element) {
+    return controlsIn(element)
+      .filter(({ path, control }) => !this.#isDefault(path, control))
+      .map(({ path, control }) =>
+        t("labelled-value", { label: t(settingKey(path)), value: textOf(control) }),
+      );
+  }
+
+  /**
+   * @param {string} path
+   * @param {Control} control
+   */
+  #isDefault(path, control) {
+    if (control instanceof HTMLSelectElement) {
+      return control.selectedIndex === 0;
+    }
+    const standard = this.#schema(path).default;
+    if (isCheckbox(control)) {
+      return control.checked === Boolean(standard);
+    }
+    return control.value === "" || valueOf(control) === standard;
+  }
+
   /** @param {string} path */
   #numberInput(path) {
-    const value = this.#schema(path).default;
-    return h("input", { type: "number", "data-setting": path, value, ...this.bounds(path) });
+    const current = this.#current(path);
+    return h("input", {
+      type: "number",
+      "data-setting": path,
+      value: String(current ?? this.#schema(path).default ?? ""),
+      // The API would keep the current value, and not restore the default.
+      required: current !== undefined,
+      ...this.bounds(path),
+    });
+  }
+
+  /** @param {string} path */
+  #current(path) {
+    /** @type {unknown} */
+    let value = this.#activity;
+    for (const name of path.split(".")) {
+      value = value instanceof Object ? Reflect.get(value, name) : undefined;
+    }
+    return value;
   }
 
   /** @param {string} path */
@@ -96,36 +167,44 @@ export class Settings {
   }
 }
 
-/**
- * Returns the settings of a form as nested objects, without those left to their defaults.
- *
- * @param {HTMLFormElement} form
- */
-export function readSettings(form) {
-  /** @type {Record<string, unknown>} */
-  const settings = {};
-  for (const control of [...form.querySelectorAll("input"), ...form.querySelectorAll("select")]) {
-    const value = valueOf(control);
-    if (control.dataset.setting && value !== undefined) {
-      assign(settings, control.dataset.setting.split("."), value);
-    }
-  }
-  return settings;
+/** @param {HTMLElement} element */
+function controlsIn(element) {
+  return [...element.querySelectorAll("input"), ...element.querySelectorAll("select")].flatMap(
+    (control) => (control.dataset.setting ? [{ path: control.dataset.setting, control }] : []),
+  );
 }
 
-/** @param {HTMLInputElement | HTMLSelectElement} control */
+/**
+ * @param {Control} control
+ * @returns {control is HTMLInputElement & { type: "checkbox" }}
+ */
+function isCheckbox(control) {
+  return control.type === "checkbox";
+}
+
+/** @param {Control} control */
 function valueOf(control) {
-  if (control instanceof HTMLInputElement && control.type === "checkbox") {
-    const isChanged = control.checked !== control.defaultChecked;
-    return isChanged ? (control.getAttribute("value") ?? control.checked) : undefined;
-  }
-  if (control.value === "") {
-    return undefined;
+  if (isCheckbox(control)) {
+    if (!control.hasAttribute("value")) {
+      return control.checked;
+    }
+    return control.checked ? control.value : "none";
   }
   if (control.type === "datetime-local") {
     return new Date(control.value).toISOString();
   }
   return control.type === "number" ? Number(control.value) : control.value;
+}
+
+/** @param {Control} control */
+function textOf(control) {
+  if (control instanceof HTMLSelectElement) {
+    return control.selectedOptions[0].text;
+  }
+  if (isCheckbox(control)) {
+    return control.checked ? t("yes") : t("no");
+  }
+  return formatValue(control.type === "number" ? control.valueAsNumber : control.value);
 }
 
 /**
@@ -143,10 +222,14 @@ function assign(object, [name, ...rest], value) {
  * @param {HTMLElement} control
  */
 function labelled(path, control) {
-  return field(t(messageKey(path)), control, t(`${messageKey(path)}-hint`));
+  return field(t(settingKey(path)), control, t(`${settingKey(path)}-hint`));
 }
 
-/** @param {string} path */
-function messageKey(path) {
+/**
+ * Returns the key of a setting's label.
+ *
+ * @param {string} path
+ */
+export function settingKey(path) {
   return path.replace(/[._]/g, "-");
 }

@@ -3,7 +3,7 @@
 import { request } from "./api.js";
 import { confirmAction } from "./dialog.js";
 import { h } from "./dom.js";
-import { reasonLabel } from "./orders.js";
+import { reasonLabel } from "./order-labels.js";
 import { formatNumber, formatTime, MISSING, t } from "./text.js";
 import {
   badge,

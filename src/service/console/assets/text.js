@@ -10,6 +10,7 @@ export const MISSING = "–";
 /** @type {Record<string, string | undefined>} */
 const messages = await (await fetch(`console/${language}.json`)).json();
 const numbers = new Intl.NumberFormat(language, { maximumFractionDigits: 3 });
+const dates = new Intl.DateTimeFormat(language, { dateStyle: "medium" });
 const times = new Intl.DateTimeFormat(language, {
   dateStyle: "medium",
   timeStyle: "medium",
@@ -63,6 +64,11 @@ export function formatNumber(value) {
   return typeof value === "number" ? numbers.format(value) : MISSING;
 }
 
+/** @param {Value} value */
+export function formatValue(value) {
+  return typeof value === "number" ? formatNumber(value) : (value ?? MISSING);
+}
+
 /**
  * Formats an RFC 3339 time in the browser's time zone.
  *
@@ -70,4 +76,9 @@ export function formatNumber(value) {
  */
 export function formatTime(time) {
   return time ? times.format(new Date(time)) : MISSING;
+}
+
+/** @param {string} time An RFC 3339 time. */
+export function formatDate(time) {
+  return dates.format(new Date(time));
 }

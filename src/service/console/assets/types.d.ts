@@ -41,6 +41,23 @@ interface Column<Item> {
   class?: "number" | "actions" | "wide";
 }
 
+/** Undefined if it is unknown or does not apply. */
+type Value = string | number | undefined;
+
+interface Metric<Subject> {
+  label: string;
+  read: (subject: Subject) => Value;
+  /** Whether the value lists SKUs, which users name. */
+  namesSkus?: boolean;
+}
+
+interface MetricGroup<Subject> {
+  title: string;
+  metrics: Metric<Subject>[];
+  needsRecord?: boolean;
+  isMarked?: boolean;
+}
+
 // The parts of the REST API that the console uses. `/openapi.json` documents them.
 
 interface Overview {
@@ -57,26 +74,43 @@ interface ActivityOverview {
   oversold?: Record<string, number>;
 }
 
-interface Activity {
-  id: string;
-  name?: string;
+/** The settings that can differ between the periods of a sale. */
+interface StrategySettings {
   strategy: string;
   guard?: string;
   gate?: string;
-  lock?: { scope?: string; ttl_ms: number; wait_ms: number };
-  deduct?: string;
+  lock?: { scope?: string; ttl_ms: number; wait_ms: number; watchdog: boolean };
   batch_max: number;
   buckets?: number;
-  limits?: boolean;
-  rate_limits?: { per_user?: { rate_per_s: number }; per_sku?: { rate_per_s: number } };
   booking: "sync" | "async";
+}
+
+interface Activity extends StrategySettings {
+  id: string;
+  name?: string;
+  rehearsal?: true;
+  deduct?: string;
+  limits?: boolean;
+  rate_limits?: { per_user?: Rate; per_sku?: Rate; shared?: boolean };
   state: "OPEN" | "PAUSED" | "CLOSED";
   phase: "SCHEDULED" | "OPEN" | "PAUSED" | "ENDED" | "CLOSED";
   opens_at: string;
   closes_at: string;
+  pay_window_s: number;
   units_per_user_max: number;
-  skus: { sku: string; stock: number }[];
+  skus: SkuStock[];
   available: { sku: string; units: number }[];
+}
+
+interface SkuStock {
+  sku: string;
+  stock: number;
+  units_per_user_max?: number;
+}
+
+interface Rate {
+  rate_per_s: number;
+  burst: number;
 }
 
 interface Strategy {
@@ -107,20 +141,46 @@ interface PublishedConditions {
   report: string;
 }
 
-interface SaleResults {
+interface SaleResults extends Measurements {
   activity: Activity;
   read_at: string;
-  record: "full" | "partial" | "none";
   processes?: number;
+  speed: Speed & { step_s: number; timeline: TimelinePoint[] };
+  periods?: Period[];
+}
+
+interface Period extends StrategySettings, Recorded {
+  began_at: string;
+  ended_at?: string;
+  orders: number;
+  peak_orders_per_s: number;
+}
+
+interface Speed {
+  orders: number;
+  peak_orders_per_s?: number;
+  time_to_sell_out_s?: number;
+  stock_at_sell_out?: number;
+}
+
+/** What was measured of a sale, or of one of its periods. */
+interface Measurements extends Recorded {
+  record: "full" | "partial" | "none";
+  speed: Speed;
+  orders?: {
+    pending_payment: number;
+    paid: number;
+    expired: number;
+    cancelled: number;
+    refunded: number;
+    sold_out?: number;
+  };
+}
+
+/** What the processes have recorded of the purchases. */
+interface Recorded {
   purchases?: { outcome: string; status: number; count: number; causes?: Record<string, number> }[];
   latency_ms?: { winners?: Distribution; losers?: Distribution };
-  speed: {
-    orders: number;
-    peak_orders_per_s?: number;
-    time_to_sell_out_s?: number;
-    step_s: number;
-    timeline: TimelinePoint[];
-  };
   contention?: {
     lock_wait_ms?: Distribution;
     lock_hold_ms?: Distribution;
@@ -152,6 +212,9 @@ interface Order {
   lines: { sku: string; quantity: number }[];
   created_at: string;
   closed_at?: string;
+  paid_at?: string;
+  provider?: string;
+  provider_txn?: string;
 }
 
 interface LedgerEntry {

@@ -103,9 +103,17 @@ export function codeBlock(text) {
  * @param {string} id
  */
 export function idLink(page, id) {
-  // The database can search for the start of a purchase's id. Activity ids start with their time.
-  const short = page === "orders" ? id.slice(id.indexOf(".") + 1).slice(0, 8) : id.slice(-8);
+  const short = page === "orders" ? shortOrderId(id) : id.slice(-8);
   return h("a", { href: `#/${page}/${id}`, title: id, class: "id" }, short);
+}
+
+/**
+ * Returns the start of the purchase's id, for which the database can search.
+ *
+ * @param {string} id
+ */
+export function shortOrderId(id) {
+  return id.slice(id.indexOf(".") + 1).slice(0, 8);
 }
 
 /**
@@ -173,7 +181,7 @@ export function refreshControls(reload) {
  * @param {object} list
  * @param {string} list.path
  * @param {Record<string, string>} [list.query]
- * @param {(reload: () => void) => Column<Item>[]} list.columns
+ * @param {(reload: () => void, items: Item[]) => Column<Item>[] | Promise<Column<Item>[]>} list.columns
  * @param {Content} list.empty
  */
 export function pagedTable({ path, query, columns, empty }) {
@@ -194,7 +202,7 @@ export function pagedTable({ path, query, columns, empty }) {
 
     const nothing = trail.length > 0 ? emptyState(t("list-end"), "") : empty;
     return [
-      items.length > 0 ? table(items, columns(reload)) : nothing,
+      items.length > 0 ? table(items, await columns(reload, items)) : nothing,
       h(
         "div",
         { class: "buttons footer" },

@@ -60,6 +60,7 @@ stock = Stock
 status = Status
 change = Change
 time = Time
+labelled-value = { $label }: { $value }
 
 ## Activities
 
@@ -91,6 +92,9 @@ pause = Pause
 pause-done = Purchases are paused.
 resume = Resume
 resume-done = The pause has ended.
+rename = Rename
+rename-hint = Links and orders use the activity's ID, which stays the same.
+rename-done = The name has changed.
 close = Close sale
 close-hint = This ends the sale of { $name } permanently. Existing orders can still be paid.
 close-done = The sale is closed.
@@ -103,6 +107,7 @@ stock-remove = Remove units
 stock-remove-async = To remove units, the sale must be paused or not yet open, and have no backlog.
 place-order = Place order
 place-order-hint = This creates a real order on behalf of a user.
+place-order-rehearsal = This creates an order in the rehearsal. Its events are never delivered.
 place-order-done = Order placed: { $status }
 place-order-superseded = The user of your earlier attempt has an order in this sale.
 
@@ -115,7 +120,16 @@ timeline-orders = Orders per { $step }
 timeline-refusals = Refusals per { $step }
 timeline-peak = tallest bar: { $count }
 timeline-none = none
+timeline-compressed = The shaded stretches had few or no purchases, and their time is compressed.
 conditions = Conditions
+conditions-different = Conditions that differ
+conditions-equal = Equal conditions
+scheduled-minutes = Scheduled length (min)
+stock-added-later = Added after the sell-out
+stock-removed-later = Removed after the sell-out
+sku-count = Number of SKUs
+sku-stocks = Total stock of each SKU, now
+sku-limits = Limits of single SKUs
 processes = Service processes
 record = Record of purchases
 record-full = Complete
@@ -149,6 +163,10 @@ speed = Speed
 speed-orders = Orders
 speed-peak = Peak orders/s
 speed-sell-out = Time to sell out (s)
+speed-sell-out-stock = Stock at the sell-out
+order-counts = Orders by status
+order-counts-refunded = Refunded
+order-counts-sold-out = Sold out at payment
 latency-winners = Latency of successful purchases (ms)
 latency-losers = Latency of refused purchases (ms)
 lock-wait = Wait for the lock (ms)
@@ -159,6 +177,15 @@ samples = Samples
 contention = Contention
 conflicts = Conflicts
 rejected-writes = Rejected writes
+periods = Periods
+periods-hint = Each change of the strategy or its settings begins a period. The values above cover the whole sale. The load may have differed between the periods.
+periods-truncated = Only the last { $count } periods are shown.
+period = Period
+period-number = Period { $number }
+period-count = { $count } periods
+period-from = From { $time }
+period-until = Until { $time }
+period-current = Current
 
 ## Sales side by side
 
@@ -173,6 +200,8 @@ compare-change = Change selection
 compare-csv = Download CSV
 compare-caveat = Sales with different loads are not a benchmark
 compare-caveat-hint = Each sale had its own buyers, stock and timing, so a difference may not come from the strategy. To measure strategies under the same load, run flashlock compare.
+compare-rehearsals = Rehearsals are comparable only under the same load
+compare-rehearsals-hint = One run of flashlock compare --rehearse gives each of its rehearsals the same buyers. Other rehearsals had their own.
 compare-dash = A dash means that the value does not apply, or has no samples.
 compare-scales = Each chart has its own scales.
 compare-empty = There are no sales to compare
@@ -184,7 +213,7 @@ csv-read-at = Read at
 ## Creating an activity
 
 create-title = New activity
-create-hint = Only the name, the stock and the times can change later.
+create-hint = The name, the stock and the strategy can also change while the sale runs.
 create-schedule = Schedule and orders
 create-advanced = Limits and batching
 create-submit = Create activity
@@ -193,10 +222,15 @@ create-superseded-hint = Your changes since that attempt were not applied. Chang
 create-open-existing = Open the activity
 sku-add = Add SKU
 sku-remove = Remove
+sku-limit = Limit per user
+sku-limit-hint = A SKU's limit is optional. It must not exceed the units per user of a whole order, below.
+sku-limit-value = At most { $count } per user
 strategy = Strategy
 strategy-use-case = Choose it for
 strategy-on-failure = On failure
-strategies-unavailable = Unavailable with this configuration: { $count }
+strategy-drops = { $name } lacks these settings, so they will not apply
+strategy-lacks-deduct = This sale deducts stock on payment, which this strategy cannot do.
+strategies-unavailable = Unavailable strategies: { $count }
 published = Published measurements
 published-none = This strategy has no published measurements.
 published-summary-rate = { $rate } orders/s
@@ -214,10 +248,26 @@ published-caveat = Your servers and load will give other results. The full repor
 database-postgres = PostgreSQL
 database-mysql = MySQL
 
+## Changing the strategy
+
+change-strategy = Change strategy
+change-strategy-hint = The orders, the stock and each user's limit stay. The change needs no server of the current strategy, and after the opening it begins a new period in the results.
+change-strategy-unavailable = The current strategy, { $name }, is unavailable
+change-strategy-done = The sale now uses { $strategy }.
+change-strategy-superseded = Someone else has changed the settings since you opened this form: { $settings }. To replace them, submit the form again.
+backlog-pending = The change may be waiting for the backlog
+backlog-pending-hint = The queued orders are booked first, and buyers may receive 503 until then. Submit the form again to see whether the change has finished. If Redis has failed meanwhile, restore it or give those orders up.
+backlog-lost = Redis is unavailable, so the strategy has not changed
+backlog-lost-hint = Redis may hold queued orders, which have to be booked first. Restore it and submit the form again, or give those orders up.
+discard-backlog = Give up the queued orders if Redis is unavailable
+discard-backlog-hint = Their buyers have received 202, but will have no order, and the units are sold again. This cannot be undone.
+
 ## Settings, by their JSON paths
 
 name = Name
 name-hint = Optional, up to 100 characters. Without a name, the activity is shown by its SKUs.
+rehearsal = Rehearsal
+rehearsal-hint = It sells like a real sale, but its events are never delivered, callers' lists leave it out, and its orders are deleted a day after it ends.
 opens-at = Opens
 opens-at-hint = In your time zone. Empty means now.
 closes-at = Closes
@@ -275,11 +325,13 @@ rate-limits-shared-hint = The rates hold for all processes together.
 
 ## Orders
 
-orders-hint = Find orders in all activities, by their user or their ID.
+orders-hint = Find orders by their user or their ID. The orders of a rehearsal are on its own page.
 order-id = Order ID
 find-order = Find order
 orders-empty = No orders
 orders-empty-hint = Only orders that are committed to the database are listed.
+orders-none-with-status = No order has this status
+all-statuses = All statuses
 search = Search
 search-empty = Enter a user ID or an order ID
 search-empty-hint = A user ID must match exactly, including its case. An order ID may be short, as in the tables.
@@ -287,6 +339,7 @@ user = User
 user-id = User ID
 items = Items
 created-at = Created
+payment = Payment
 order-has-status = The order of { $user } for { $items } has the status “{ $status }”.
 order-closed-at = The order of { $user } for { $items } was already closed on { $time }, with the reason “{ $reason }”.
 status-ACCEPTED = Queued

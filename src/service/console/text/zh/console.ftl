@@ -60,6 +60,7 @@ stock = 库存
 status = 状态
 change = 变动
 time = 时间
+labelled-value = { $label }：{ $value }
 
 ## Activities
 
@@ -91,6 +92,9 @@ pause = 暂停
 pause-done = 已暂停购买。
 resume = 恢复
 resume-done = 已解除暂停。
+rename = 重命名
+rename-hint = 链接和订单使用的活动 ID 保持不变。
+rename-done = 名称已修改。
 close = 关闭活动
 close-hint = 这将永久结束 { $name } 的销售，无法撤销。已有订单仍可支付。
 close-done = 活动已关闭。
@@ -103,6 +107,7 @@ stock-remove = 减少库存
 stock-remove-async = 减少库存时，活动须已暂停或尚未开始，且没有积压。
 place-order = 下单
 place-order-hint = 这将代用户创建一笔真实订单。
+place-order-rehearsal = 这将在演练中创建一笔订单，其事件不会投递。
 place-order-done = 已下单：{ $status }
 place-order-superseded = 你之前提交的用户在本活动中已有订单。
 
@@ -115,7 +120,16 @@ timeline-orders = 订单数 / { $step }
 timeline-refusals = 拒绝数 / { $step }
 timeline-peak = 最高 { $count }
 timeline-none = 无
+timeline-compressed = 阴影区间内购买请求很少或没有，其时间轴已压缩。
 conditions = 运行条件
+conditions-different = 不同的条件
+conditions-equal = 相同的条件
+scheduled-minutes = 计划时长（分钟）
+stock-added-later = 售罄后增加的库存
+stock-removed-later = 售罄后减少的库存
+sku-count = SKU 数
+sku-stocks = 各 SKU 当前的总库存
+sku-limits = 各 SKU 的单品限购
 processes = 服务进程数
 record = 购买记录
 record-full = 完整
@@ -149,6 +163,10 @@ speed = 销售速度
 speed-orders = 订单数
 speed-peak = 每秒订单峰值
 speed-sell-out = 售罄用时（秒）
+speed-sell-out-stock = 售罄时的总库存
+order-counts = 各状态的订单数
+order-counts-refunded = 已退款
+order-counts-sold-out = 支付时已售罄
 latency-winners = 成功请求的延迟（毫秒）
 latency-losers = 被拒请求的延迟（毫秒）
 lock-wait = 等锁时间（毫秒）
@@ -159,6 +177,15 @@ samples = 样本数
 contention = 争用
 conflicts = 冲突次数
 rejected-writes = 被拒绝的写入
+periods = 策略时段
+periods-hint = 每次更换策略或修改其配置都会开始一个新时段。上面的数值涵盖整场活动。各时段的负载可能不同。
+periods-truncated = 仅显示最近 { $count } 个时段。
+period = 时段
+period-number = 时段 { $number }
+period-count = { $count } 个时段
+period-from = 自 { $time }
+period-until = 至 { $time }
+period-current = 当前时段
 
 ## Sales side by side
 
@@ -173,6 +200,8 @@ compare-change = 重新选择
 compare-csv = 下载 CSV
 compare-caveat = 负载不同的活动不能当作基准测试
 compare-caveat-hint = 每场活动的买家、库存和时段各不相同，差异未必来自策略。要在相同负载下测量各个策略，请运行 flashlock compare。
+compare-rehearsals = 演练只有在负载相同时才可比
+compare-rehearsals-hint = 同一次 flashlock compare --rehearse 的各场演练使用相同的买家，其他演练的买家则各不相同。
 compare-dash = 短横线表示该项不适用或没有样本。
 compare-scales = 各图的坐标刻度互不相同。
 compare-empty = 没有可对比的活动
@@ -184,7 +213,7 @@ csv-read-at = 读取时间
 ## Creating an activity
 
 create-title = 新建活动
-create-hint = 创建后只有名称、库存和时间可以修改。
+create-hint = 名称、库存和策略在活动进行中也可以修改。
 create-schedule = 时间与订单
 create-advanced = 限流与批量
 create-submit = 创建活动
@@ -193,10 +222,15 @@ create-superseded-hint = 那次提交之后的修改没有生效。你可以在�
 create-open-existing = 打开该活动
 sku-add = 添加 SKU
 sku-remove = 移除
+sku-limit = 单品限购
+sku-limit-hint = 单品限购为选填，不能超过下方整笔订单的每人限购。
+sku-limit-value = 每人限购 { $count } 件
 strategy = 策略
 strategy-use-case = 适用场景
 strategy-on-failure = 故障时
-strategies-unavailable = 当前配置下不可用的策略：{ $count } 个
+strategy-drops = { $name } 不支持以下配置，它们将不会生效
+strategy-lacks-deduct = 本活动在支付时扣减库存，该策略不支持。
+strategies-unavailable = 不可用的策略：{ $count } 个
 published = 已发布的测量结果
 published-none = 该策略没有已发布的测量结果。
 published-summary-rate = 每秒 { $rate } 单
@@ -214,10 +248,26 @@ published-caveat = 换成你的服务器和负载，结果会有所不同。完�
 database-postgres = PostgreSQL
 database-mysql = MySQL
 
+## Changing the strategy
+
+change-strategy = 更换策略
+change-strategy-hint = 订单、库存和每人限购保持不变。更换不依赖当前策略的服务器；活动开始后，每次更换都会在结果中开始一个新时段。
+change-strategy-unavailable = 当前策略 { $name } 不可用
+change-strategy-done = 活动现在使用 { $strategy }。
+change-strategy-superseded = 你打开此表单后，他人已修改了配置：{ $settings }。如需覆盖，请再次提交。
+backlog-pending = 更换可能正在等待积压的订单
+backlog-pending-hint = 排队中的订单须先写入数据库，在此期间买家可能收到 503。再次提交即可查看更换是否完成。如果 Redis 在此期间发生故障，请将其恢复，或放弃这些订单。
+backlog-lost = Redis 不可用，策略尚未更换
+backlog-lost-hint = Redis 中可能还有排队中的订单，须先写入数据库。请恢复 Redis 后再次提交，或放弃这些订单。
+discard-backlog = Redis 不可用时放弃排队中的订单
+discard-backlog-hint = 这些买家已收到 202，但不会得到订单，相应库存将重新出售。此操作无法撤销。
+
 ## Settings, by their JSON paths
 
 name = 名称
 name-hint = 选填，最多 100 个字符。留空则以 SKU 作为显示名称。
+rehearsal = 演练
+rehearsal-hint = 销售过程与真实活动相同，但事件不会投递，调用方的列表中不显示，订单在结束一天后删除。
 opens-at = 开始时间
 opens-at-hint = 按本地时区。留空表示立即开始。
 closes-at = 结束时间
@@ -275,11 +325,13 @@ rate-limits-shared-hint = 速率对所有进程合计生效。
 
 ## Orders
 
-orders-hint = 按用户或订单 ID 查询所有活动中的订单。
+orders-hint = 按用户或订单 ID 查询订单。演练的订单请到其活动页面查看。
 order-id = 订单 ID
 find-order = 查找订单
 orders-empty = 没有订单
 orders-empty-hint = 这里只列出已提交到数据库的订单。
+orders-none-with-status = 没有处于该状态的订单
+all-statuses = 全部状态
 search = 查询
 search-empty = 请输入用户 ID 或订单 ID
 search-empty-hint = 用户 ID 须完全匹配，区分大小写。订单 ID 可以是表格中显示的短 ID。
@@ -287,6 +339,7 @@ user = 用户
 user-id = 用户 ID
 items = 商品
 created-at = 创建时间
+payment = 支付信息
 order-has-status = { $user } 的订单（{ $items }）当前状态为“{ $status }”。
 order-closed-at = { $user } 的订单（{ $items }）已于 { $time } 关闭，原因为“{ $reason }”。
 status-ACCEPTED = 排队中
