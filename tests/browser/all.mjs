@@ -10,8 +10,11 @@ import "./console.mjs";
 import "./demo.mjs";
 import "./messages.mjs";
 import "./mistakes.mjs";
+import "./orders.mjs";
+import "./rehearsal.mjs";
 import "./report.mjs";
 import "./results.mjs";
 import "./session.mjs";
+import "./strategy.mjs";
 
 after(() => browser.close());

@@ -134,3 +134,19 @@ export async function confirm(page, action, values = {}) {
   await press(dialog, action);
   await dialog.waitFor({ state: "detached" });
 }
+
+/** Presses a button, and loses either the response or the request itself. */
+export async function pressAndLose(page, scope, name, lost = "response") {
+  await page.route("**/v1/**", async (route) => {
+    if (route.request().method() === "GET") {
+      return route.fallback();
+    }
+    if (lost === "response") {
+      await route.fetch();
+    }
+    return route.abort();
+  });
+  await press(scope, name);
+  await see(scope, "may or may not have taken effect");
+  await page.unroute("**/v1/**");
+}

@@ -3,27 +3,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { audit, confirm, endClickSeries, enter, follow, press, see, visit } from "./browser.mjs";
+import {
+  audit,
+  confirm,
+  endClickSeries,
+  enter,
+  follow,
+  press,
+  pressAndLose,
+  see,
+  visit,
+} from "./browser.mjs";
 import { serve } from "./process.mjs";
 
 const LOST = { expectedErrors: /net::ERR_|status of 4(09|22)/ };
 const UNCHANGED = "This request changed nothing";
-
-/** Presses a button, and loses either the response or the request itself. */
-async function pressAndLose(page, scope, name, lost = "response") {
-  await page.route("**/v1/**", async (route) => {
-    if (route.request().method() === "GET") {
-      return route.fallback();
-    }
-    if (lost === "response") {
-      await route.fetch();
-    }
-    return route.abort();
-  });
-  await press(scope, name);
-  await see(scope, "may or may not have taken effect");
-  await page.unroute("**/v1/**");
-}
 
 /** Clicks a control, and clicks the same place again once `reaction` has resolved. */
 async function doubleClick(page, control, reaction) {
