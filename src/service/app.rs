@@ -170,7 +170,7 @@ impl App {
                 closes_at: activity.closes_at,
             });
         }
-        if let Ok(sale) = self.sale(id).await {
+        if let Ok(sale) = self.current_sale(id).await {
             self.refresh_gate(&sale).await;
         }
         Ok(())
@@ -199,24 +199,29 @@ impl App {
     pub async fn order(&self, id: OrderId, user: Option<&UserId>) -> Result<Order, Refusal> {
         let order = match self.reads.order(id).await? {
             Some(order) => Some(order),
-            None => {
-                let sale = self
-                    .sale(id.activity)
-                    .await
-                    .map_err(|refusal| match refusal {
-                        Refusal::NotFound { .. } => Refusal::OrderNotFound,
-                        refusal => refusal,
-                    })?;
-                match sale.accepted(id).await? {
-                    // The order may have been booked between the two reads.
-                    None => self.reads.order(id).await?,
-                    accepted => accepted,
-                }
-            }
+            None => match self.accepted_order(id).await {
+                // The order may have been booked between the two reads.
+                Ok(None) => self.reads.order(id).await?,
+                Err(Refusal::NotFound { .. }) => None,
+                accepted => accepted?,
+            },
         };
         order
             .filter(|order| user.is_none_or(|user| *user == order.user_id))
             .ok_or(Refusal::OrderNotFound)
+    }
+
+    /// Returns the order if Redis holds a reservation for it, even in a period that this process has not loaded.
+    async fn accepted_order(&self, id: OrderId) -> Result<Option<Order>, Refusal> {
+        let loaded = self.sale(id.activity).await?;
+        let accepted = loaded.accepted(id).await;
+        if !matches!(accepted, Ok(Some(_))) {
+            let current = self.current_sale(id.activity).await?;
+            if current.activity.period != loaded.activity.period {
+                return current.accepted(id).await;
+            }
+        }
+        accepted
     }
 
     /// Records a payment once. If the order is no longer payable, the payment becomes a due refund.

@@ -498,7 +498,10 @@ async fn defaults_and_bounds_are_as_described() {
         });
         match part {
             "LockTerms" => settings["lock"][name] = value,
-            "SkuStock" => settings["skus"][0][name] = value,
+            "SkuStock" => {
+                settings["units_per_user_max"] = json!(100_000_000);
+                settings["skus"][0][name] = value;
+            }
             _ if name == "buckets" => {
                 settings = json!({"strategy": "db-buckets", "skus": settings["skus"], name: value});
             }

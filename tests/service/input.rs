@@ -191,7 +191,8 @@ async fn an_invalid_activity_is_rejected() {
             "add": [{"sku": "tea", "units": 1}, {"sku": "z", "units": 1}],
             "closes_at": "2099-01-01T00:00:00Z",
         }),
-        json!({"strategy": "db-version"}),
+        json!({"pay_window_s": 60}),
+        json!({"rehearsal": true}),
     ];
     let change = async |key, change: &Value| shop.send(Method::PATCH, 0, path, key, change).await;
     for refused in changes {

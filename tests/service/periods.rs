@@ -195,6 +195,24 @@ async fn a_sale_continues_without_its_lock_server() {
     eventually("no alarm", async || shop.alarms(1).await == "{}").await;
 }
 
+/// A Redis that has restarted without its data responds, but grants no lock until earlier leases have expired.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sale_does_not_move_to_a_lock_that_is_not_granted() {
+    let options = [("OPTIONS", "--appendonly no".to_string())];
+    let redis = Lab::of_process().start(&REDIS, &options).await.unwrap();
+    let shop = &Shop::open_on("postgres", 1, "", &[flashlock_lab::option(&redis)]).await;
+    let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
+    redis[0].restart().await.unwrap();
+
+    let path = &format!("/v1/activities/{activity}");
+    let lock = json!({"strategy": "redis-set-nx", "lock": {"ttl_ms": 600_000}});
+    assert_eq!(
+        shop.send(Method::PATCH, 0, path, "1", &lock).await,
+        "503 unavailable"
+    );
+    assert_eq!(shop.click(0, activity, "ann", "1", "tea").await.status, 201);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_without_the_old_strategys_option_can_change_it() {
     let mut shop = Shop::open("postgres", 1, "").await;

@@ -153,7 +153,7 @@ async fn a_released_sale_has_its_orders_but_no_record_until_its_next_purchase() 
 
         let before = results(shop, 0, PLAIN).await;
         let fields = Vec::from_iter(before.as_object().unwrap().keys());
-        assert_eq!(fields, ["activity", "read_at", "record", "speed"]);
+        assert_eq!(fields, ["activity", "orders", "read_at", "record", "speed"]);
         assert_eq!(before["record"], "none");
         let orders = format!("SELECT COUNT(*) FROM orders WHERE activity_id = '{PLAIN}'");
         assert_eq!(before["speed"]["orders"], shop.number(&orders).await);

@@ -44,7 +44,7 @@ pub struct Reconciliation {
 impl App {
     /// Reports an activity's stock counts without changing them.
     pub(crate) async fn reconciliation(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
-        let sale = self.sale(id).await?;
+        let sale = self.current_sale(id).await?;
         let mut counts = None;
         let mut holds = Some(Vec::new());
         let mut gate_error = None;
@@ -73,7 +73,7 @@ impl App {
     /// Corrects an activity's stock counts now. Unlike the jobs, this also corrects a control such
     /// as `no-lock`.
     pub async fn reconcile(&self, id: Uuid) -> Result<Reconciliation, Refusal> {
-        let sale = self.sale(id).await?;
+        let sale = self.current_sale(id).await?;
         let books = sale
             .checked_books
             .get(stock::checked_books(&self.store, id))

@@ -12,11 +12,13 @@ use crate::domain::error::Refusal;
 use crate::gate::{Gate, OrderStream};
 use crate::store::{BacklogPolicy, ChangeKey, ChangeProgress, StoreError};
 use crate::strategy::check_control;
+use crate::strategy::locked::Lock;
 
 const CONFLICTS_MAX: u32 = 5;
 /// A request waits this long for a backlog to be booked. The change then completes without it.
 const DRAIN_WAIT: Duration = Duration::from_secs(8);
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const TRIAL_WAIT_MS: i64 = 2_000;
 
 /// A request to change settings.
 #[derive(Debug, Default)]
@@ -68,9 +70,25 @@ impl App {
                 });
             }
         }
+        if next.strategy != current.strategy {
+            self.check_lock_is_granted(&next).await?;
+        }
         if current.booking == Booking::Sync {
             self.check_durable_queue(&next).await?;
         }
+        Ok(())
+    }
+
+    /// Fails unless the activity's lock, if it has one, is granted now. A server that responds may still refuse, as
+    /// a Redis does that has just lost its data. This also opens the connection before a buyer needs it.
+    async fn check_lock_is_granted(&self, activity: &Activity) -> Result<(), Refusal> {
+        let Ok(client) = self.servers.lock(activity.strategy) else {
+            return Ok(());
+        };
+        let mut trial = activity.clone();
+        trial.key_suffix += "-trial";
+        trial.lock.get_or_insert_default().wait_ms = TRIAL_WAIT_MS;
+        Lock::acquire(&client, &trial).await?.release().await;
         Ok(())
     }
 
@@ -101,15 +119,24 @@ impl App {
         }
 
         let drained = async {
-            while self.advance_draining(id).await? {
-                sleep(DRAIN_POLL_INTERVAL).await;
+            loop {
+                match self.advance_draining(id).await {
+                    Ok(true) => sleep(DRAIN_POLL_INTERVAL).await,
+                    Ok(false) => return Ok(()),
+                    Err(Refusal::Unavailable { server: "Redis" }) => {
+                        return self.discard_if_allowed(id, request).await;
+                    }
+                    Err(refusal) => return Err(refusal),
+                }
             }
-            Ok(())
         };
         timeout(DRAIN_WAIT, drained)
             .await
             .unwrap_or(Err(Refusal::OutcomeUnknown))?;
-        self.reload_if_changed(id).await
+        if let Ok(sale) = self.current_sale(id).await {
+            self.refresh_gate(&sale).await;
+        }
+        Ok(())
     }
 
     /// Returns `None` if the activity has these settings already.
@@ -159,12 +186,19 @@ impl App {
             )),
             Ok(_) => Ok(BacklogPolicy::Book),
             Err(_) if request.discards_backlog => Ok(BacklogPolicy::Discard),
-            Err(_) => Err(Refusal::invalid_field(
-                "/discard_backlog",
-                "Redis is unavailable, and may have accepted orders that have to be booked first; \
-                 restore it, or send \"discard_backlog\": true to give those orders up",
-            )),
+            Err(_) => Err(unreachable_backlog()),
         }
+    }
+
+    /// Completes a change whose Redis has failed before its backlog was booked, or says how to.
+    async fn discard_if_allowed(&self, id: Uuid, request: &SettingsRequest) -> Result<(), Refusal> {
+        if !request.discards_backlog {
+            return Err(unreachable_backlog());
+        }
+        if let Some(draining) = self.store.draining_period(id).await? {
+            self.store.begin_next_period(&draining).await?;
+        }
+        Ok(())
     }
 
     fn queue_of(&self, activity: &Activity) -> Result<OrderStream, Refusal> {
@@ -187,20 +221,6 @@ impl App {
             Err(StoreError::Conflict) => Ok(true),
             begun => Ok(begun.map(|()| false)?),
         }
-    }
-
-    /// Moves this process to the current period now, and loads its gate.
-    async fn reload_if_changed(&self, id: Uuid) -> Result<(), Refusal> {
-        let (current, _) = self.store.activity(id).await?;
-        if let Some(cached) = self.peek_sale(id)
-            && cached.activity.period.number < current.period.number
-        {
-            cached.mark_outdated();
-        }
-        if let Ok(sale) = self.sale(id).await {
-            self.refresh_gate(&sale).await;
-        }
-        Ok(())
     }
 
     /// Deletes the keys of the periods that have ended. Always returns `false`: no work remains.
@@ -242,4 +262,12 @@ impl App {
         });
         alarms.collect()
     }
+}
+
+fn unreachable_backlog() -> Refusal {
+    Refusal::invalid_field(
+        "/discard_backlog",
+        "Redis is unavailable, and may have accepted orders that have to be booked first; restore it, \
+         or give those orders up with \"discard_backlog\": true and a new Idempotency-Key",
+    )
 }

@@ -90,7 +90,6 @@ pub struct Activity {
     /// A rehearsal sells like any other activity, but its events are never delivered, only operators
     /// see it in lists, and its orders are deleted a day after it ends.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[schema(default = false)]
     pub rehearsal: bool,
     /// Follows the id in the names of the activity's keys and locks. Each period has its own.
     #[serde(skip)]

@@ -114,6 +114,56 @@ async fn a_backlog_is_given_up_only_on_request_and_never_returns() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_whose_redis_dies_while_it_waits_names_the_remedy() {
+    let redis = Lab::of_process().start(&REDIS, &[]).await.unwrap();
+    let shop = &Shop::open_on(
+        "postgres",
+        1,
+        "--without-jobs",
+        &[flashlock_lab::option(&redis)],
+    )
+    .await;
+    let (activity, _) = &with_backlog(shop).await;
+
+    let leave = json!({"strategy": "db-version"});
+    let kill = async {
+        let waiting = "SELECT COUNT(*) FROM activity WHERE next_terms IS NOT NULL";
+        eventually("the change waits", async || shop.number(waiting).await == 1).await;
+        redis[0].process.kill();
+    };
+    let (refused, ()) = tokio::join!(patch(shop, activity, "leave", &leave), kill);
+    assert_eq!(refused.body["pointer"], "/discard_backlog", "{refused:?}");
+
+    change(
+        shop,
+        activity,
+        json!({"strategy": "db-version", "discard_backlog": true}),
+    )
+    .await;
+    assert_eq!(shop.buy(0, activity, "u0", "1", "tea").await.status, 201);
+}
+
+/// The second process has cached the old settings, which have no queue.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_process_finds_an_order_that_the_new_period_has_accepted() {
+    let shop = &Shop::open("postgres", 2, "--without-jobs").await;
+    let activity = &shop.create("db-version", &[("tea", 9)], json!({})).await;
+    shop.buy(1, activity, "ann", "1", "tea").await;
+    change(
+        shop,
+        activity,
+        json!({"strategy": "redis-lua", "booking": "async"}),
+    )
+    .await;
+
+    let order = shop.buy_at(0, activity, "bob", "1", "tea").await.id();
+    assert_eq!(
+        shop.get(1, &format!("/v1/orders/{order}")).await,
+        "200 ACCEPTED"
+    );
+}
+
 /// The new gate does not know the earlier buyers, and must not promise them a second order.
 #[tokio::test(flavor = "multi_thread")]
 async fn entering_async_booking_keeps_each_users_order() {

@@ -118,7 +118,7 @@ impl App {
                     self.store.check_name_encoding(name).await?;
                 }
                 if units.values().any(|units| *units < 0) {
-                    check_unpromised(&*self.sale(id).await?, units, &stock).await?;
+                    check_unpromised(&*self.current_sale(id).await?, units, &stock).await?;
                 }
                 self.store.start_change(change).await?;
             }
@@ -159,7 +159,7 @@ impl App {
             return Err(Refusal::Conflict);
         }
         if !times.is_empty()
-            && let Ok(sale) = self.sale(change.activity).await
+            && let Ok(sale) = self.current_sale(change.activity).await
         {
             self.refresh_gate(&sale).await;
         }

@@ -30,6 +30,17 @@ impl App {
         }
     }
 
+    /// Like [`Self::sale`], in the period of a read that starts now. It is for callers that use the gate without
+    /// writing the stock, and so would not notice a change.
+    pub(in crate::app) async fn current_sale(&self, id: Uuid) -> Result<Arc<OpenSale>, Refusal> {
+        if let Some(cached) = self.cached_sale(id)
+            && self.reads.settings(id).await?.period != cached.activity.period
+        {
+            cached.mark_outdated();
+        }
+        self.sale(id).await
+    }
+
     pub(in crate::app) fn cached_sale(&self, id: Uuid) -> Option<Arc<OpenSale>> {
         self.open_sales
             .read()
