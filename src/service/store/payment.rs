@@ -4,6 +4,7 @@ mod deduction;
 mod of_orders;
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,7 @@ struct PaymentRow<'a> {
     provider: &'a str,
     provider_txn: &'a str,
     outcome: PaymentOutcome,
+    created_at: i64,
 }
 
 /// Decides payments in sequence, so that each sees the effect of those before it.
@@ -106,13 +108,14 @@ impl OrderPayment {
         }
     }
 
-    fn row(&self, outcome: PaymentOutcome) -> PaymentRow<'_> {
+    fn row(&self, outcome: PaymentOutcome, at: Timestamp) -> PaymentRow<'_> {
         PaymentRow {
             id: self.id,
             order_id: self.order.purchase,
             provider: &self.payment.provider,
             provider_txn: &self.payment.provider_txn,
             outcome,
+            created_at: at.as_millisecond(),
         }
     }
 }
@@ -150,7 +153,14 @@ impl<'a> PaymentBatch<'a> {
         };
         self.recorded
             .insert(request.id, Recorded { purchase, outcome });
-        self.new_payments.push(request.row(outcome));
+        // After a refund, only its later time tells a surplus payment from the one that paid the order.
+        let at = match (outcome, order.paid_at) {
+            (PaymentOutcome::RefundDue, Some(paid_at)) => {
+                self.now.max(paid_at + Duration::from_millis(1))
+            }
+            _ => self.now,
+        };
+        self.new_payments.push(request.row(outcome, at));
         Ok((outcome, order.clone()))
     }
 }
@@ -210,8 +220,7 @@ impl Store {
             .collect();
 
         tx.mark_paid(&batch.newly_paid, now).await?;
-        tx.insert_payments(activity, batch.new_payments, now)
-            .await?;
+        tx.insert_payments(activity, batch.new_payments).await?;
         tx.commit().await?;
         Ok(results)
     }
@@ -340,15 +349,12 @@ impl Tx {
         &mut self,
         activity: Uuid,
         mut rows: Vec<PaymentRow<'_>>,
-        now: Timestamp,
     ) -> Result<(), StoreError> {
         static INSERT: Template = Template::new(|dialect| {
-            const NAMES: &str = "id, order_id, provider, provider_txn, outcome";
-            const TYPES: &str =
-                "id text, order_id text, provider text, provider_txn text, outcome text";
+            const NAMES: &str = "id, order_id, provider, provider_txn, outcome, created_at";
+            const TYPES: &str = "id text, order_id text, provider text, provider_txn text, outcome text, created_at bigint";
             format!(
-                "INSERT INTO payment (activity_id, created_at, {NAMES}) \
-                 SELECT ?, ?, {NAMES} FROM {}",
+                "INSERT INTO payment (activity_id, {NAMES}) SELECT ?, {NAMES} FROM {}",
                 dialect.json_table(TYPES)
             )
         });
@@ -358,10 +364,7 @@ impl Tx {
         }
         // A fixed insertion order prevents deadlocks between batches with the same transactions.
         rows.sort_unstable_by_key(|row| row.id);
-        let insert = INSERT
-            .sql(self.dialect)
-            .bind(activity.to_string())
-            .bind(now.as_millisecond());
+        let insert = INSERT.sql(self.dialect).bind(activity.to_string());
         self.execute(insert.bind(to_json(&rows))).await.map(drop)
     }
 }

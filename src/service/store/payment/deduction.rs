@@ -58,10 +58,10 @@ impl Tx {
                 remaining.record(Transition::Pay, activity.deduct, &order.lines);
                 order.status = Transition::Pay.target();
                 order.set_payment(payment.payment.clone(), now);
-                payment_rows.push(payment.row(PaymentOutcome::Applied));
+                payment_rows.push(payment.row(PaymentOutcome::Applied, now));
             } else {
                 order.close(SOLD_OUT_REASON, now);
-                payment_rows.push(payment.row(PaymentOutcome::RefundDue));
+                payment_rows.push(payment.row(PaymentOutcome::RefundDue, now));
             }
             *result = Verdict::Written(order);
         }
@@ -74,7 +74,7 @@ impl Tx {
         self.mark_paid(&paid, now).await?;
         self.insert_deductions(&paid, now).await?;
         self.mark_closed(&closed, SOLD_OUT_REASON, now).await?;
-        self.insert_payments(activity.id, payment_rows, now).await?;
+        self.insert_payments(activity.id, payment_rows).await?;
         Ok(results)
     }
 
