@@ -105,7 +105,7 @@ fn select_strategies(
     if !plan.strategies.iter().all(|it| offered.contains(it)) {
         let names: Vec<&str> = offered.iter().map(Into::into).collect();
         return Err(format!(
-            "the target can rehearse these strategies only: {}",
+            "the target can rehearse only the strategies whose servers it has and can reach, and no control: {}",
             names.join(", ")
         ));
     }

@@ -48,6 +48,10 @@ impl Store {
 
     /// Deletes one batch of a rehearsal's orders, or of their payments.
     pub(crate) async fn delete_rehearsed_orders(&self, id: Uuid) -> Result<(), StoreError> {
-        self.delete_batch(id, &ORDER_TABLES).await.map(drop)
+        // A real sale may have taken the id, if retention has deleted the rehearsal meanwhile.
+        let is_rehearsed = format!("NOT ({IS_REAL})");
+        self.delete_batch(id, &ORDER_TABLES, &is_rehearsed)
+            .await
+            .map(drop)
     }
 }

@@ -69,7 +69,7 @@ impl Store {
     /// Deletes a batch from the first large table that has rows of the activity, or else the
     /// activity itself.
     pub(crate) async fn purge_batch(&self, id: Uuid) -> Result<(), StoreError> {
-        if self.delete_batch(id, &LARGE_TABLES).await? {
+        if self.delete_batch(id, &LARGE_TABLES, "TRUE").await? {
             return Ok(());
         }
 
@@ -90,14 +90,18 @@ impl Store {
         Ok(())
     }
 
-    /// Deletes a batch from the first of `tables` that has rows of the activity. Returns whether any has.
+    /// Deletes a batch from the first of `tables` that has rows of the activity which meet `condition`.
+    /// Returns whether any has.
     pub(super) async fn delete_batch(
         &self,
         id: Uuid,
         tables: &[(&str, &str)],
+        condition: &str,
     ) -> Result<bool, StoreError> {
         for &(table, key) in tables {
-            let select = format!("SELECT {key} AS id FROM {table} WHERE activity_id = ? LIMIT ?");
+            let select = format!(
+                "SELECT {key} AS id FROM {table} WHERE activity_id = ? AND {condition} LIMIT ?"
+            );
             let select = self
                 .dialect
                 .sql(&select)

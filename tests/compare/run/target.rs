@@ -230,7 +230,7 @@ async fn a_rehearsal_sells_copies_and_prints_a_command_that_applies_its_choice()
     };
 
     for (options, expected) in [
-        (format!("{id} --strategies etcd"), "these strategies only"),
+        (format!("{id} --strategies etcd"), "whose servers it has"),
         (format!("{id} --stock 50"), "cannot be used with"),
         (format!("{id} --buyers 1000 --rate 1"), "raise --rate"),
         (Uuid::nil().to_string(), "the activity does not exist"),
