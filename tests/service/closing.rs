@@ -61,6 +61,34 @@ async fn a_paid_order_names_its_payment_wherever_it_appears() {
     }
 }
 
+/// The stored payment is dated an hour ahead, so that the clock cannot tell the later ones from it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refunded_order_names_the_payment_that_paid_it_whatever_the_clock_says() {
+    for database in DATABASES {
+        let shop = &Shop::open(database, 1, "").await;
+        let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
+        let order = &shop.buy(0, activity, "ann", "1", "tea").await.id();
+        assert_eq!(shop.pay(0, order, "ann", "first").await, "200 APPLIED");
+        shop.execute("UPDATE payment SET created_at = created_at + 3600000")
+            .await;
+        assert_eq!(shop.pay(0, order, "ann", "second").await, "200 REFUND_DUE");
+        refund(shop, 0, order, &json!({})).await;
+        assert_eq!(shop.pay(0, order, "ann", "third").await, "200 REFUND_DUE");
+
+        let refunded = shop.get(0, &format!("/v1/orders/{order}")).await;
+        assert_eq!(refunded.body["provider_txn"], "first", "{database}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mistyped_id_is_not_a_sale_without_orders() {
+    let shop = &Shop::open("sqlite", 1, "").await;
+    let list = async |id: &str| shop.get(0, &format!("/v1/activities/{id}/orders")).await;
+    let activity = &shop.create("db-version", &[("tea", 1)], json!({})).await;
+    assert_eq!(list(activity).await.body["items"], json!([]));
+    assert_eq!(list(&uuid::Uuid::nil().to_string()).await, "404 not-found");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn orders_are_listed_and_counted_by_what_has_become_of_them() {
     for database in DATABASES {

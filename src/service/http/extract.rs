@@ -136,7 +136,9 @@ impl IdempotencyKey {
             .and_then(|key| key.to_str().ok())
             .filter(|key| (1..=Self::LENGTH_MAX).contains(&key.len()))
             .ok_or_else(|| {
-                Refusal::invalid("the Idempotency-Key header must have 1 to 128 ASCII characters")
+                Refusal::invalid(
+                    "this request needs an Idempotency-Key header of 1 to 128 ASCII characters",
+                )
             })
     }
 }

@@ -221,6 +221,7 @@ pub(super) struct StatusPageQuery {
         PageQuery<String>,
     ),
     responses(Page<Order>),
+    extensions(("x-problems" = json!([ProblemType::NotFound]))),
 )]
 pub(super) async fn list_by_activity(
     State(app): AppState,
@@ -238,7 +239,12 @@ pub(super) async fn list_by_activity(
         ));
     }
     let query = PageQuery { cursor, limit };
-    list(&app, OrdersOf::Activity(activity, status), &query).await
+    let page = list(&app, OrdersOf::Activity(activity, status), &query).await?;
+    if page.items.is_empty() {
+        // A mistyped id must not look like a sale without orders.
+        app.store.activity(activity).await?;
+    }
+    Ok(page)
 }
 
 #[derive(Debug, Deserialize)]

@@ -42,7 +42,7 @@ pub(super) struct PageQuery<C> {
 /// One page of a list.
 #[derive(Debug, Serialize)]
 pub(super) struct Page<T> {
-    items: Vec<T>,
+    pub(super) items: Vec<T>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
