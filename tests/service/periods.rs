@@ -171,12 +171,19 @@ async fn a_sale_continues_without_its_lock_server() {
         [false, false, true]
     );
 
+    let path = &format!("/v1/activities/{running}");
+    let same_server = json!({"strategy": "redis-lua"});
+    let refused = shop
+        .send(Method::PATCH, 0, path, "same", &same_server)
+        .await;
+    assert_eq!(refused, "503 unavailable");
+    assert!(refused.body["detail"].to_string().contains("Redis"));
+
     for activity in [running, closed] {
         let changed = change(shop, activity, json!({"strategy": "zookeeper"})).await;
         assert_eq!(changed["strategy"], "zookeeper");
     }
     let back = json!({"strategy": "redis-set-nx"});
-    let path = &format!("/v1/activities/{running}");
     assert_eq!(
         shop.send(Method::PATCH, 0, path, "back", &back).await,
         "503 unavailable"

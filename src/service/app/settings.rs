@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::{App, CHANGE_STRATEGY};
 use crate::domain::activity::{Activity, ActivityState, Booking, SettingsChange};
 use crate::domain::error::Refusal;
+use crate::domain::strategy::Server;
 use crate::gate::{Gate, OrderStream};
 use crate::store::{BacklogPolicy, ChangeKey, ChangeProgress, StoreError};
 use crate::strategy::check_control;
@@ -19,6 +20,8 @@ const CONFLICTS_MAX: u32 = 5;
 const DRAIN_WAIT: Duration = Duration::from_secs(8);
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const TRIAL_WAIT_MS: i64 = 2_000;
+const BACKLOG_DISCARDED: &str =
+    "any orders that Redis has accepted and that are not booked were given up";
 
 /// A request to change settings.
 #[derive(Debug, Default)]
@@ -28,9 +31,17 @@ pub(crate) struct SettingsRequest {
     pub discards_backlog: bool,
 }
 
+impl SettingsRequest {
+    pub(super) fn is_empty(&self) -> bool {
+        self.change.is_empty() && !self.discards_backlog
+    }
+}
+
 /// A valid change of the settings.
 struct Plan {
     current: Activity,
+    /// An earlier change that still waits for its backlog, and to which this one is added.
+    pending: Option<Activity>,
     next: Activity,
     backlog: BacklogPolicy,
 }
@@ -61,13 +72,17 @@ impl App {
         request: &SettingsRequest,
     ) -> Result<(), Refusal> {
         let Some(Plan { current, next, .. }) = self.plan(id, request).await? else {
+            if request.discards_backlog && request.change.is_empty() {
+                return Err(Refusal::invalid_field(
+                    "/discard_backlog",
+                    "discard_backlog needs a change of settings, such as a new strategy",
+                ));
+            }
             return Ok(());
         };
-        for server in next.servers() {
-            if current.servers().all(|used| used != server) && !self.servers.probe(server).await {
-                return Err(Refusal::Unavailable {
-                    server: "the server that the new settings need",
-                });
+        for server in current.servers_added_by(&next) {
+            if !self.servers.probe(server).await {
+                return Err(unavailable(server));
             }
         }
         if next.strategy != current.strategy {
@@ -105,14 +120,27 @@ impl App {
         };
         let mut conflicts = 0;
         while self.store.change_progress(key).await? != ChangeProgress::Applied {
-            let Some(Plan { next, backlog, .. }) = self.plan(id, request).await? else {
+            let Some(Plan {
+                pending,
+                next,
+                backlog,
+                ..
+            }) = self.plan(id, request).await?
+            else {
                 break;
             };
-            match self.store.change_settings(key, &next, backlog).await {
+            match self
+                .store
+                .change_settings(key, pending.as_ref(), &next, backlog)
+                .await
+            {
                 Err(StoreError::Conflict) if conflicts < CONFLICTS_MAX => conflicts += 1,
                 changed => {
                     changed?;
-                    tracing::info!(activity = %id, strategy = %next.strategy, ?backlog, "the settings were changed");
+                    tracing::info!(activity = %id, strategy = %next.strategy, "the settings were changed");
+                    if backlog == BacklogPolicy::Discard {
+                        tracing::warn!(activity = %id, "{BACKLOG_DISCARDED}");
+                    }
                     break;
                 }
             }
@@ -123,8 +151,8 @@ impl App {
                 match self.advance_draining(id).await {
                     Ok(true) => sleep(DRAIN_POLL_INTERVAL).await,
                     Ok(false) => return Ok(()),
-                    Err(Refusal::Unavailable { server: "Redis" }) => {
-                        return self.discard_if_allowed(id, request).await;
+                    Err(Refusal::Unavailable { server: "Redis" }) if request.discards_backlog => {
+                        return self.discard_backlog(id).await;
                     }
                     Err(refusal) => return Err(refusal),
                 }
@@ -135,23 +163,47 @@ impl App {
             .unwrap_or(Err(Refusal::OutcomeUnknown))?;
         if let Ok(sale) = self.current_sale(id).await {
             self.refresh_gate(&sale).await;
+            // The sale may have opened while the change waited.
+            if let Ok(requested) = request.change.applied_to(&sale.activity) {
+                self.check_fixed_settings(&sale.activity, &requested)
+                    .await?;
+            }
         }
         Ok(())
     }
 
     /// Returns `None` if the activity has these settings already.
     async fn plan(&self, id: Uuid, request: &SettingsRequest) -> Result<Option<Plan>, Refusal> {
-        if request.change.is_empty() {
+        if request.is_empty() {
             return Ok(None);
         }
         let (current, state) = self.store.activity(id).await?;
-        let next = request.change.applied_to(&current)?;
+        let pending = self.store.pending_settings(id).await?;
+        let next = request
+            .change
+            .applied_to(pending.as_ref().unwrap_or(&current))?;
         // A sealed queue stays sealed, so even a return to its settings needs a new period.
-        if json!(next) == json!(current) && self.store.draining_period(id).await?.is_none() {
+        if json!(next) == json!(current) && pending.is_none() {
             return Ok(None);
         }
 
-        if let Some(setting) = current.fixed_setting_changed_by(&next)
+        self.check_fixed_settings(&current, &next).await?;
+        self.check_configured(&next)?;
+        let backlog = self.backlog_policy(&current, state, request).await?;
+        Ok(Some(Plan {
+            current,
+            pending,
+            next,
+            backlog,
+        }))
+    }
+
+    async fn check_fixed_settings(
+        &self,
+        current: &Activity,
+        next: &Activity,
+    ) -> Result<(), Refusal> {
+        if let Some(setting) = current.fixed_setting_changed_by(next)
             && self.store.now().await? >= current.opens_at
         {
             return Err(Refusal::invalid_field(
@@ -159,13 +211,7 @@ impl App {
                 format!("{setting} cannot change after the opening"),
             ));
         }
-        self.check_configured(&next)?;
-        let backlog = self.backlog_policy(&current, state, request).await?;
-        Ok(Some(Plan {
-            current,
-            next,
-            backlog,
-        }))
+        Ok(())
     }
 
     /// Refuses a change that would wait for a backlog which nobody can book now.
@@ -186,17 +232,19 @@ impl App {
             )),
             Ok(_) => Ok(BacklogPolicy::Book),
             Err(_) if request.discards_backlog => Ok(BacklogPolicy::Discard),
-            Err(_) => Err(unreachable_backlog()),
+            Err(_) => Err(Refusal::invalid_field(
+                "/discard_backlog",
+                "Redis is unavailable, and may have accepted orders that have to be booked first; restore it, \
+                 or give those orders up with \"discard_backlog\": true",
+            )),
         }
     }
 
-    /// Completes a change whose Redis has failed before its backlog was booked, or says how to.
-    async fn discard_if_allowed(&self, id: Uuid, request: &SettingsRequest) -> Result<(), Refusal> {
-        if !request.discards_backlog {
-            return Err(unreachable_backlog());
-        }
+    /// Completes a change whose Redis has failed before its backlog was booked.
+    async fn discard_backlog(&self, id: Uuid) -> Result<(), Refusal> {
         if let Some(draining) = self.store.draining_period(id).await? {
             self.store.begin_next_period(&draining).await?;
+            tracing::warn!(activity = %id, "{BACKLOG_DISCARDED}");
         }
         Ok(())
     }
@@ -264,10 +312,12 @@ impl App {
     }
 }
 
-fn unreachable_backlog() -> Refusal {
-    Refusal::invalid_field(
-        "/discard_backlog",
-        "Redis is unavailable, and may have accepted orders that have to be booked first; restore it, \
-         or give those orders up with \"discard_backlog\": true and a new Idempotency-Key",
-    )
+fn unavailable(server: Server) -> Refusal {
+    let server = match server {
+        Server::Redis => "Redis",
+        Server::Redlock => "the majority of RedLock's servers",
+        Server::Zookeeper => "ZooKeeper",
+        Server::Etcd => "etcd",
+    };
+    Refusal::Unavailable { server }
 }

@@ -56,7 +56,7 @@ pub(super) struct ActivityChange {
     #[schema(minimum = 1, maximum = 500)]
     batch_max: Option<i64>,
     /// With async booking, a change of settings first books the accepted orders. If their Redis is
-    /// unavailable, `true` gives them up instead.
+    /// unavailable, `true` gives them up instead. Without other settings, it completes a change that waits.
     discard_backlog: Option<bool>,
     /// Can change only before the opening.
     deduct: Option<Deduct>,
@@ -70,7 +70,7 @@ pub(super) struct ActivityChange {
     limits: Option<bool>,
     /// Replaces all rate limits, only before the opening.
     rate_limits: Option<RateLimits>,
-    /// Only before the opening, adds these SKUs, or replaces their stock and their limit. The others stay.
+    /// Only before the opening, adds these SKUs, or sets their stock and their limit. What is left out stays.
     #[schema(min_items = 1, max_items = 100)]
     skus: Option<Vec<SkuStock>>,
 }

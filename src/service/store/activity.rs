@@ -28,6 +28,9 @@ const WATCHED: Decoder<Watched> = Decoder {
     table: "activity",
     decode: decode_watched,
 };
+/// The condition that an activity may have orders under way: from a minute before its opening, which outlasts
+/// any transaction, until it is settled.
+pub(super) const MAY_SELL: &str = "settled_at IS NULL AND opens_at < (SELECT {now}) + 60000";
 pub(super) const COLUMNS: &str =
     "id, name, state, opens_at, closes_at, min_reader_version, key_suffix, terms";
 
@@ -201,7 +204,7 @@ impl Store {
              CAST(SUM({VERSION}) AS {{bigint}}) AS version, \
              CAST(SUM({AVAILABLE}) AS {{bigint}}) AS available \
              FROM activity JOIN activity_sku s ON activity_id = id \
-             WHERE settled_at IS NULL AND opens_at < (SELECT {{now}}) + 60000 \
+             WHERE {MAY_SELL} \
              AND min_reader_version <= ? AND ({condition}) \
              GROUP BY id, key_suffix, strategy, is_rehearsal, state, closes_at"
         ));
@@ -276,32 +279,42 @@ impl Tx {
     }
 }
 
-/// Returns the statements that copy an activity's end of selling to its stock rows.
-pub(super) fn copy_end_of_selling(dialect: Dialect, id: Uuid) -> Vec<Statement> {
-    let mut statements = Vec::new();
-    for (table, key) in [("activity_sku", "sku"), ("stock_bucket", "sku, bucket")] {
-        // An UPDATE alone locks the rows in no particular order, which could deadlock.
+/// Returns the statements that lock an activity's stock rows. An UPDATE alone locks them in no particular order,
+/// which could deadlock.
+pub(super) fn lock_stock(dialect: Dialect, id: Uuid) -> [Statement; 2] {
+    [("activity_sku", "sku"), ("stock_bucket", "sku, bucket")].map(|(table, key)| {
         let lock = dialect.sql(&format!(
             "SELECT version FROM {table} WHERE activity_id = ? ORDER BY {key} {}",
             dialect.for_update(table)
         ));
+        lock.bind(id.to_string())
+    })
+}
+
+/// Returns the statements that copy an activity's end of selling to its stock rows.
+pub(super) fn copy_end_of_selling(dialect: Dialect, id: Uuid) -> Vec<Statement> {
+    let copies = ["activity_sku", "stock_bucket"].map(|table| {
         let copy = dialect.sql(&format!(
             "UPDATE {table} SET sells_until = (SELECT CASE state WHEN 'OPEN' THEN closes_at \
              ELSE 0 END FROM activity WHERE id = ?) WHERE activity_id = ?"
         ));
-        statements.push(lock.bind(id.to_string()));
-        statements.push(copy.bind(id.to_string()).bind(id.to_string()));
-    }
-    statements
+        copy.bind(id.to_string()).bind(id.to_string())
+    });
+    lock_stock(dialect, id).into_iter().chain(copies).collect()
 }
 
 pub(super) fn decode_activity(row: &AnyRow) -> Result<(Activity, ActivityState), sqlx::Error> {
-    let mut activity = Activity::from(json::<Settings>(row, "terms")?);
+    Ok((decode_terms(row, "terms")?, parse(row, "state")?))
+}
+
+/// Combines the settings in `column` with those that have columns of their own.
+pub(super) fn decode_terms(row: &AnyRow, column: &str) -> Result<Activity, sqlx::Error> {
+    let mut activity = Activity::from(json::<Settings>(row, column)?);
     activity.name = Some(text(row, "name")?).filter(|name| !name.is_empty());
     activity.key_suffix = text(row, "key_suffix")?;
     activity.opens_at = time(row, "opens_at")?;
     activity.closes_at = time(row, "closes_at")?;
-    Ok((activity, parse(row, "state")?))
+    Ok(activity)
 }
 
 fn decode_watched(row: &AnyRow) -> Result<Watched, sqlx::Error> {

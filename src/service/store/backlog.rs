@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use sqlx::Row;
 use uuid::Uuid;
 
+use super::activity::MAY_SELL;
 use super::settings::{QUEUE_READER_VERSION, READER_VERSION};
 use super::{Decoder, Store, parse, time};
 use crate::domain::activity::ActivityState;
@@ -58,11 +59,11 @@ impl Store {
     /// Lists the activities that may have a queue, from a minute before they open until they are
     /// settled.
     pub(crate) async fn queued_activities(&self) -> Result<Vec<QueuedActivity>, StoreError> {
-        let select = self.dialect.sql(
+        let select = self.dialect.sql(&format!(
             "SELECT id, state, closes_at, has_backlog, \
-             CASE WHEN next_terms IS NULL THEN 0 ELSE 1 END AS is_draining FROM activity WHERE settled_at IS NULL \
-             AND opens_at < (SELECT {now}) + 60000 AND min_reader_version BETWEEN ? AND ?",
-        );
+             CASE WHEN next_terms IS NULL THEN 0 ELSE 1 END AS is_draining FROM activity \
+             WHERE {MAY_SELL} AND min_reader_version BETWEEN ? AND ?"
+        ));
         let select = select.bind(QUEUE_READER_VERSION).bind(READER_VERSION);
         Ok(self.decode_readable(&QUEUED, &self.rows(select).await?))
     }

@@ -12,7 +12,9 @@ use sqlx::any::AnyRow;
 use sqlx::{Row, ValueRef};
 use uuid::Uuid;
 
-use super::activity::{COLUMNS, copy_end_of_selling, decode_activity};
+use super::activity::{
+    COLUMNS, MAY_SELL, copy_end_of_selling, decode_activity, decode_terms, lock_stock,
+};
 use super::settings::{PERIODS_READER_VERSION, Settings, check_reader_version};
 use super::{
     ChangeKey, Decoder, Lane, Plan, Rejection, Session, Store, StoreError, Tx, Workload, json,
@@ -20,9 +22,6 @@ use super::{
 };
 use crate::domain::activity::{Activity, Booking};
 
-/// The condition that an activity with async booking may have accepted orders. The minute before its opening
-/// outlasts any transaction.
-const MAY_HAVE_BACKLOG: &str = "settled_at IS NULL AND opens_at < {now} + 60000";
 /// A gate outlives its period by this time, in which every running process learns of the change.
 const GATE_RETENTION_MS: i64 = 30_000;
 const EXPIRED_GATES_MAX: i64 = 100;
@@ -69,7 +68,7 @@ pub(crate) struct ExpiredGate {
 /// An activity whose row and stock a transaction has locked.
 struct Locked {
     activity: Activity,
-    next: Option<Activity>,
+    pending: Option<Activity>,
     may_have_backlog: bool,
     /// Every order of the current period is older than this, or as old.
     now: Timestamp,
@@ -77,10 +76,11 @@ struct Locked {
 
 impl Store {
     /// Replaces the settings from which `next` was derived, or stores it until the backlog is booked. Returns
-    /// `Conflict` if `key` has been applied, or if the activity has changed or opened since it was read.
+    /// `Conflict` if `key` has been applied, or if the activity has changed or opened since it was read with `pending`.
     pub(crate) async fn change_settings(
         &self,
         key: ChangeKey,
+        pending: Option<&Activity>,
         next: &Activity,
         backlog: BacklogPolicy,
     ) -> Result<(), StoreError> {
@@ -89,7 +89,9 @@ impl Store {
         let current = &locked.activity;
         let is_too_late =
             locked.now >= current.opens_at && current.fixed_setting_changed_by(next).is_some();
-        if current.period != next.period || is_too_late {
+        let has_changed =
+            current.period != next.period || to_json(&locked.pending) != to_json(&pending);
+        if has_changed || is_too_late {
             return Err(StoreError::Conflict);
         }
         tx.insert_applied_change(key).await?;
@@ -113,13 +115,9 @@ impl Store {
             .begin()
             .await?;
         let mut locked = tx.lock_activity(drained.id).await?;
-        if let Some(mut next) = locked.next.take()
+        if let Some(next) = locked.pending.take()
             && locked.activity.period == drained.period
         {
-            // Without Redis, the database may have sold alone since the change was requested.
-            if locked.now >= locked.activity.opens_at {
-                next.deduct = locked.activity.deduct;
-            }
             tx.begin_period(&locked, next).await?;
         }
         tx.commit().await
@@ -136,12 +134,24 @@ impl Store {
         Ok(Some(decode_activity(&row)?.0))
     }
 
+    /// Returns the settings that take effect once the backlog is booked, if a change waits for that.
+    pub(crate) async fn pending_settings(&self, id: Uuid) -> Result<Option<Activity>, StoreError> {
+        let select =
+            format!("SELECT {COLUMNS}, next_terms, {{now}} AS now_ms FROM activity WHERE id = ?");
+        let row = self
+            .rows(self.dialect.sql(&select).bind(id.to_string()))
+            .await?
+            .pop();
+        let row = row.ok_or(Rejection::NotFound("activity"))?;
+        Ok(decode_pending(&row, time(&row, "now_ms")?)?)
+    }
+
     /// Returns whether Redis may have accepted orders of the activity that are not booked yet.
     pub(crate) async fn may_have_backlog(&self, activity: &Activity) -> Result<bool, StoreError> {
         if activity.booking == Booking::Sync {
             return Ok(false);
         }
-        let select = format!("SELECT id FROM activity WHERE id = ? AND {MAY_HAVE_BACKLOG}");
+        let select = format!("SELECT id FROM activity WHERE id = ? AND {MAY_SELL}");
         let select = self.dialect.sql(&select).bind(activity.id.to_string());
         Ok(!self.rows(select).await?.is_empty())
     }
@@ -206,26 +216,23 @@ impl Tx {
         check_reader_version(&row)?;
         let (activity, _) = decode_activity(&row)?;
 
-        for (table, key) in [("activity_sku", "sku"), ("stock_bucket", "sku, bucket")] {
-            let lock = self.dialect.sql(&format!(
-                "SELECT version FROM {table} WHERE activity_id = ? ORDER BY {key} {}",
-                self.dialect.for_update(table)
-            ));
-            self.rows(lock.bind(id.to_string())).await?;
+        for lock in lock_stock(self.dialect, id) {
+            self.rows(lock).await?;
         }
 
         // The time is read only now, because the locks may have been waited for.
         let select = self.dialect.sql(&format!(
-            "SELECT {{now}} AS now_ms, CASE WHEN {MAY_HAVE_BACKLOG} THEN 1 ELSE 0 END AS is_current \
+            "SELECT {{now}} AS now_ms, CASE WHEN {MAY_SELL} THEN 1 ELSE 0 END AS may_sell \
              FROM activity WHERE id = ?"
         ));
         let clock = self.rows(select.bind(id.to_string())).await?.pop();
         let clock = clock.ok_or(StoreError::Internal)?;
+        let now = time(&clock, "now_ms")?;
         Ok(Locked {
-            next: decode_next(&row)?,
+            pending: decode_pending(&row, now)?,
             may_have_backlog: activity.booking == Booking::Async
-                && clock.try_get::<i64, _>("is_current")? == 1,
-            now: time(&clock, "now_ms")?,
+                && clock.try_get::<i64, _>("may_sell")? == 1,
+            now,
             activity,
         })
     }
@@ -321,9 +328,14 @@ impl Tx {
     }
 }
 
-fn decode_next(row: &AnyRow) -> Result<Option<Activity>, sqlx::Error> {
+fn decode_pending(row: &AnyRow, now: Timestamp) -> Result<Option<Activity>, sqlx::Error> {
     if row.try_get_raw("next_terms")?.is_null() {
         return Ok(None);
     }
-    Ok(Some(json::<Settings>(row, "next_terms")?.into()))
+    let mut pending = decode_terms(row, "next_terms")?;
+    // Without Redis, the database may have sold alone since the change was requested.
+    if now >= pending.opens_at {
+        pending.keep_fixed_settings(decode_terms(row, "terms")?);
+    }
+    Ok(Some(pending))
 }

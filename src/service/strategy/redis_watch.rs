@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use redis::{Cmd, Pipeline, RedisResult, pipe};
+use redis::{Pipeline, RedisResult, pipe};
 
 use crate::domain::activity::{Sku, UserId};
 use crate::domain::order::NewOrder;
@@ -169,12 +169,6 @@ async fn watch_and_read(
         .map(|order| format!("\t{}", order.id.purchase))
         .collect();
 
-    // This is read before WATCH, so that it does not widen the window for conflicts.
-    let closes_at_ms: Option<i64> = match target.queue {
-        Some(queue) => gate.query(&Cmd::hget(&queue.state, "closes_at")).await?,
-        None => None,
-    };
-
     let mut read = pipe();
     read.cmd("WATCH").arg(&gate.left).arg(&gate.buyers).ignore();
     read.cmd("SCRIPT")
@@ -183,8 +177,14 @@ async fn watch_and_read(
     read.cmd("TIME").hlen(target.holds()).hgetall(&gate.left);
     read.cmd("HMGET").arg(&gate.buyers).arg(users);
     read.cmd("HMGET").arg(&gate.buyers).arg(ended_markers);
-    let ((has_script,), time, holds, counts, latest, ended): ((bool,), _, i64, _, Fields, Fields) =
+    // Only a queue has a closing time. It is read after WATCH, so that no order can follow its sealing.
+    read.hget(
+        target.queue.map_or(&gate.holds, |queue| &queue.state),
+        "closes_at",
+    );
+    let reply: ((bool,), _, i64, _, Fields, Fields, Option<i64>) =
         read.query_async(connection).await?;
+    let ((has_script,), time, holds, counts, latest, ended, closes_at_ms) = reply;
     let now_ms = time_ms(time);
     let has_closed = closes_at_ms.is_some_and(|closes_at_ms| now_ms >= closes_at_ms);
 

@@ -37,10 +37,13 @@ async fn leaving_async_booking_books_the_backlog_first() {
     assert_eq!(refusal(&shop, activity, leave.clone()).await, Value::Null);
     shop.set(0, activity, "resume").await;
 
-    assert_eq!(
-        shop.send(Method::PATCH, 0, path, "leave", &leave).await,
-        "503 outcome-unknown"
-    );
+    // Whichever of the two comes second is added to the first.
+    let smaller = json!({"batch_max": 7});
+    let changes = [("leave", &leave), ("smaller", &smaller)]
+        .map(|(key, body)| shop.send(Method::PATCH, 0, path, key, body));
+    for waiting in join_all(changes).await {
+        assert_eq!(waiting, "503 outcome-unknown");
+    }
     assert_eq!(shop.get(0, path).await.body["strategy"], "redis-lua");
     let late = shop.click(0, activity, "late", "1", "tea").await;
     assert_eq!(late.body["cause"], "gate-outdated", "{late:?}");
@@ -55,6 +58,7 @@ async fn leaving_async_booking_books_the_backlog_first() {
         shop.get(0, path).await.body["strategy"] == "db-for-update"
     })
     .await;
+    assert_eq!(shop.get(0, path).await.body["batch_max"], 7);
     for order in accepted {
         assert_eq!(shop.state(order).await, "200 PENDING_PAYMENT");
     }
@@ -115,7 +119,7 @@ async fn a_backlog_is_given_up_only_on_request_and_never_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_whose_redis_dies_while_it_waits_names_the_remedy() {
+async fn a_change_whose_redis_dies_while_it_waits_can_give_its_backlog_up() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.unwrap();
     let shop = &Shop::open_on(
         "postgres",
@@ -132,15 +136,20 @@ async fn a_change_whose_redis_dies_while_it_waits_names_the_remedy() {
         eventually("the change waits", async || shop.number(waiting).await == 1).await;
         redis[0].process.kill();
     };
-    let (refused, ()) = tokio::join!(patch(shop, activity, "leave", &leave), kill);
-    assert_eq!(refused.body["pointer"], "/discard_backlog", "{refused:?}");
+    let path = &format!("/v1/activities/{activity}");
+    let (waiting, ()) = tokio::join!(shop.send(Method::PATCH, 0, path, "leave", &leave), kill);
+    assert_eq!(waiting, "503 outcome-unknown");
+    let another = json!({"batch_max": 7});
+    assert_eq!(refusal(shop, activity, another).await, "/discard_backlog");
 
-    change(
-        shop,
-        activity,
-        json!({"strategy": "db-version", "discard_backlog": true}),
-    )
-    .await;
+    let discard = json!({"discard_backlog": true});
+    assert_eq!(
+        change(shop, activity, discard.clone()).await["strategy"],
+        "db-version"
+    );
+    assert_eq!(patch(shop, activity, "leave", &leave).await.status, 200);
+    let nothing_waits = patch(shop, activity, "again", &discard).await;
+    assert_eq!(nothing_waits.body["pointer"], "/discard_backlog");
     assert_eq!(shop.buy(0, activity, "u0", "1", "tea").await.status, 201);
 }
 
@@ -170,6 +179,11 @@ async fn entering_async_booking_keeps_each_users_order() {
     let shop = &Shop::open("postgres", 1, "").await;
     let activity = &shop.create("db-version", &[("tea", 9)], json!({})).await;
     assert_eq!(shop.buy(0, activity, "ann", "1", "tea").await.status, 201);
+
+    let with_removal = json!({"strategy": "redis-lua", "booking": "async", "remove": [{"sku": "tea", "units": 1}]});
+    assert_eq!(refusal(shop, activity, with_removal).await, "/remove");
+    let unchanged = shop.get(0, &format!("/v1/activities/{activity}")).await;
+    assert_eq!(unchanged.body["strategy"], "db-version");
 
     for strategy in ["redis-lua", "redis-watch"] {
         change(

@@ -35,6 +35,11 @@ async fn every_setting_can_change_and_products_can_be_added() {
             );
         }
         assert_eq!(balance(shop, activity).await, [5, 6, 2], "{database}");
+        let without_limit = json!({"skus": [{"sku": "shoes", "stock": 6}]});
+        assert_eq!(
+            change(shop, activity, without_limit).await["skus"][2],
+            skus[0]
+        );
 
         assert_eq!(
             shop.buy_at(1, activity, "ann", "0", "tea").await,

@@ -131,10 +131,13 @@ impl App {
             alarms.remove(&activity);
             return;
         };
-        let mut alarm = format!("the gate is not ready: {error}");
-        if matches!(error, Refusal::Unavailable { server: "Redis" }) {
-            alarm += &format!(". To continue without Redis, {CHANGE_STRATEGY}");
-        }
+        let alarm = match error {
+            Refusal::Unavailable { server: "Redis" } => format!(
+                "the gate is not ready: Redis is unavailable. To continue without it, {CHANGE_STRATEGY}. \
+                 Async booking also needs \"discard_backlog\": true, which gives up the orders that are not booked"
+            ),
+            error => format!("the gate is not ready: {error}"),
+        };
         if alarms.insert(activity, alarm.clone()).as_ref() != Some(&alarm) {
             tracing::error!(%activity, "{alarm}");
         }

@@ -189,7 +189,10 @@ impl App {
                 live_orders: Some(book.live_orders),
                 at: self.store.now().await?,
             };
-            match self.apply_corrections(id, vec![correction]).await {
+            match self
+                .apply_corrections(self.sale(id).await?, vec![correction])
+                .await
+            {
                 Err(Refusal::Conflict) => continue,
                 applied => applied?,
             };

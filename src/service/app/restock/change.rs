@@ -1,6 +1,7 @@
 //! Applies a change to an activity in up to three steps: its settings, its stock, and its name and times.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -8,7 +9,7 @@ use uuid::Uuid;
 
 use crate::app::sale::OpenSale;
 use crate::app::{App, SettingsRequest};
-use crate::domain::activity::{Sku, is_units};
+use crate::domain::activity::{Booking, Sku, is_units};
 use crate::domain::busy::BusyCause;
 use crate::domain::error::Refusal;
 use crate::domain::order::{Change, Correction, CorrectionKind};
@@ -37,7 +38,7 @@ impl ChangeRequest {
         let mut parts = vec![json!(self.units), json!(closes_at)];
         parts.extend(self.times.opens_at.map(|at| json!(at.as_millisecond())));
         parts.extend(self.name.as_ref().map(|name| json!({"name": name})));
-        if !self.settings.change.is_empty() {
+        if !self.settings.is_empty() {
             let mut settings = json!(self.settings.change);
             settings["discard_backlog"] = json!(self.settings.discards_backlog.then_some(true));
             if let Some(fields) = settings.as_object_mut() {
@@ -118,6 +119,9 @@ impl App {
                     self.store.check_name_encoding(name).await?;
                 }
                 if units.values().any(|units| *units < 0) {
+                    if request.settings.change.booking == Some(Booking::Async) {
+                        check_not_accepting(&stock)?;
+                    }
                     check_unpromised(&*self.current_sale(id).await?, units, &stock).await?;
                 }
                 self.store.start_change(change).await?;
@@ -127,7 +131,7 @@ impl App {
         }
 
         let steps = async {
-            if !request.settings.change.is_empty() {
+            if !request.settings.is_empty() {
                 self.change_settings(change, &request.settings).await?;
             }
             if !units.is_empty() {
@@ -205,7 +209,7 @@ impl App {
                 live_orders: None,
                 at: stock.now,
             });
-            match self.apply_corrections(id, adjustments.collect()).await {
+            match self.apply_corrections(sale, adjustments.collect()).await {
                 Err(Refusal::Conflict) => conflicts += 1,
                 applied => applied?,
             }
@@ -216,10 +220,9 @@ impl App {
     /// Runs in a spawned task, so that cancelling the caller cannot release the lock during COMMIT.
     pub(in crate::app) async fn apply_corrections(
         &self,
-        id: Uuid,
+        sale: Arc<OpenSale>,
         corrections: Vec<Correction>,
     ) -> Result<(), Refusal> {
-        let sale = self.sale(id).await?;
         let task = self
             .tasks
             .spawn(async move { sale.apply(&Change::CorrectAll(&corrections)).await });
@@ -353,12 +356,7 @@ async fn check_unpromised(
     let Some(backlog) = sale.backlog().filter(|_| removes) else {
         return Ok(());
     };
-    if stock.check_open().is_ok() {
-        return Err(Refusal::invalid_field(
-            "/remove",
-            "remove: an activity with async booking must be paused or not yet open",
-        ));
-    }
+    check_not_accepting(stock)?;
 
     // The pause may not have reached Redis.
     let gate = &backlog.queue.gate;
@@ -368,6 +366,16 @@ async fn check_unpromised(
             "/remove",
             "remove: accepted orders wait to be booked; resume the activity until its backlog is \
              empty, and then pause it again",
+        ));
+    }
+    Ok(())
+}
+
+fn check_not_accepting(stock: &Stock) -> Result<(), Refusal> {
+    if stock.check_open().is_ok() {
+        return Err(Refusal::invalid_field(
+            "/remove",
+            "remove: an activity with async booking must be paused or not yet open",
         ));
     }
     Ok(())

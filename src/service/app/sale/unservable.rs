@@ -30,8 +30,9 @@ impl Unservable {
     /// Turns the reason why a stored activity cannot run here into an alarm and a response.
     pub(in crate::app) fn report(&self, settings: &Activity, cause: &Refusal) -> Refusal {
         let activity = settings.id;
-        let message =
-            format!("this process responds with 503: {cause}. Without that, {CHANGE_STRATEGY}");
+        let message = format!(
+            "this process responds with 503: {cause}. To continue without it, {CHANGE_STRATEGY}"
+        );
         let mut alarms = lock(&self.0);
         if !alarms.contains_key(&activity) {
             tracing::error!(%activity, "{message}");

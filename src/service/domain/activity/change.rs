@@ -7,7 +7,7 @@ use super::{
     Activity, Booking, Deduct, GateKind, Guard, LockScope, LockTerms, RateLimits, SkuStock,
 };
 use crate::domain::error::Refusal;
-use crate::domain::strategy::{Feature, StrategyKind};
+use crate::domain::strategy::{Feature, Server, StrategyKind};
 
 /// New values for some of an activity's settings.
 #[derive(Debug, Default, PartialEq, Serialize)]
@@ -144,9 +144,36 @@ impl Activity {
 
     fn merge_sku(&mut self, line: &SkuStock) {
         match self.skus.iter_mut().find(|known| known.sku == line.sku) {
-            Some(known) => known.units_per_user_max = line.units_per_user_max,
+            Some(known) => {
+                known.units_per_user_max = line.units_per_user_max.or(known.units_per_user_max)
+            }
             None => self.skus.push(line.clone()),
         }
+    }
+
+    /// Takes from `opened` the settings that [`Self::fixed_setting_changed_by`] compares.
+    pub(crate) fn keep_fixed_settings(&mut self, opened: Self) {
+        self.deduct = opened.deduct;
+        self.pay_window_s = opened.pay_window_s;
+        self.units_per_user_max = opened.units_per_user_max;
+        self.limits = opened.limits;
+        self.rate_limits = opened.rate_limits;
+        self.skus = opened.skus;
+    }
+
+    /// Returns the servers on which a change to `next` would put a new task.
+    pub(crate) fn servers_added_by(&self, next: &Self) -> impl Iterator<Item = Server> {
+        let adds_gate = next.gate.is_some() && self.gate.is_none();
+        let shares_limits =
+            next.effective_rate_limits().shared && !self.effective_rate_limits().shared;
+        let of_strategy = next
+            .strategy
+            .spec()
+            .server
+            .filter(|_| next.strategy != self.strategy);
+        of_strategy
+            .into_iter()
+            .chain((adds_gate || shares_limits).then_some(Server::Redis))
     }
 
     /// Returns the first setting in which `next` differs, among those that are fixed from the opening on.
