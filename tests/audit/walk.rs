@@ -87,12 +87,11 @@ fn the_twins_pass_with_every_action_tested() {
         (CART_SHOP, "take-at-order", "postgres"),
         (PAYMENT_SHOP, "take-at-payment", "mariadb"),
     ] {
-        let run = audit(
-            file,
-            &[("DESIGN", design)],
-            &format!("--only walk,actions,second-tab --strict --database {database}"),
-            0,
+        // The walks get a quarter of the limit, which must not cut them short on a slow machine.
+        let options = format!(
+            "--only walk,actions,second-tab --strict --database {database} --time-max-s 3600"
         );
+        let run = audit(file, &[("DESIGN", design)], &options, 0);
         run.assert_prints("✓ No defect found");
         for action in run.report()["walk"]["actions"].as_array().unwrap() {
             assert!(
