@@ -1,6 +1,6 @@
 //! An overloaded sale refuses early, keeps its gate, and answers its losers without the lock.
 
-mod callers;
+pub(super) mod callers;
 mod deadline;
 
 use futures::future::join_all;

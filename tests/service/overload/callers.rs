@@ -22,7 +22,7 @@ async fn unbatched_sale(shop: &Shop, stock: i64) -> String {
 }
 
 /// Sends a purchase to the first process, on a connection of its own.
-async fn send(shop: &Shop, base_path: &str, activity: &str, user: &str) -> TcpStream {
+pub(crate) async fn send(shop: &Shop, base_path: &str, activity: &str, user: &str) -> TcpStream {
     let url = shop.services[0].url();
     let host = url.trim_start_matches("http://");
     let body = json!({"user_id": user, "lines": [{"sku": "tea", "quantity": 1}]}).to_string();

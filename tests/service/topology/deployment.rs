@@ -12,6 +12,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::load::Load;
 use crate::service::edge::{Service, refusal};
+use crate::service::overload::callers::send;
 use crate::service::shop::{Shop, eventually};
 
 const HAPROXY: ServerKind = ServerKind {
@@ -104,6 +105,47 @@ async fn clients_behind_haproxy_lose_nothing_to_a_drain_or_a_kill() {
     let confirmed = load.run_during(&shop, activity, 16, operator).await;
     assert_eq!(shop.live_orders(activity).await, confirmed);
     assert_eq!(shop.check_books(activity).await, [1_000_000 - confirmed]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn haproxy_tells_a_paused_process_that_its_callers_have_left() {
+    let mut shop = Shop::open("postgres", 1, "").await;
+    let activity = &shop.create("db-version", &[("tea", 9)], json!({})).await;
+    let backend = shop.services.remove(0);
+    let env = ["BACKEND_1", "BACKEND_2"].map(|name| (name, format!("{}:8080", backend.ip)));
+    let mut proxies = Lab::of_process().start(&HAPROXY, &env).await.unwrap();
+    let proxy = Arc::new(proxies.remove(0));
+    shop.services.push(Arc::clone(&proxy));
+    for command in [
+        "disable health flashlock/one",
+        "disable server flashlock/two",
+    ] {
+        administer(&proxy, command).await;
+    }
+    assert_eq!(shop.buy(0, activity, "ann", "1", "tea").await.status, 201);
+
+    backend.process.pause().await;
+    let mut callers = Vec::new();
+    for n in 0..5 {
+        callers.push(send(&shop, "", activity, &format!("u{n}")).await);
+    }
+    wait_for_first_server(&proxy, "scur", "5").await;
+    drop(callers);
+    wait_for_first_server(&proxy, "scur", "0").await;
+    backend.process.resume();
+
+    eventually("the callers are counted", async || {
+        let results = shop
+            .get(0, &format!("/v1/activities/{activity}/results"))
+            .await;
+        let abandoned = json!({"outcome": "abandoned", "status": 499, "count": 5});
+        results.body["purchases"]
+            .as_array()
+            .unwrap()
+            .contains(&abandoned)
+    })
+    .await;
+    assert_eq!(shop.rest(activity).await, [8]);
 }
 
 /// Sends a request for exactly this target, which an HTTP client would normalize, and returns the
