@@ -149,12 +149,13 @@ fn assert_adapters_have_ended(dir: &Path) {
 #[test]
 fn every_row_has_a_rate_a_latency_and_an_outage() {
     let older = "python3 examples/adapters/textbook.py";
+    // A row that cannot sustain the rate has no latency. On a busy machine, these locks sell 20 orders/s.
     let run = Comparison::run(
         &[
             ["own-1.0", "redis", &own_adapter()],
             ["older", "redis", older],
         ],
-        "--ordinary batch --latency-rate 40",
+        "--ordinary batch --latency-rate 15",
     );
     assert_eq!(run.code, Some(0), "{}", run.output);
 
@@ -254,7 +255,7 @@ fn check_other_rate(run: &Comparison) {
     for entry in run.dir.path().read_dir().unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if name.contains(".json") {
-            let content = run.read(&name).replace(r#""rate":40.0"#, r#""rate":20.0"#);
+            let content = run.read(&name).replace(r#""rate":15.0"#, r#""rate":20.0"#);
             std::fs::write(baseline.path().join(name), content).unwrap();
         }
     }
