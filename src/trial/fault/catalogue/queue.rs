@@ -91,7 +91,7 @@ const FAILOVER: Fault = Fault {
     ..AOF_TAIL
 };
 
-/// The same failover, with a service that waits for the replica before it accepts an order.
+/// The same failover, with the default settings: the service waits for the replica before it accepts an order.
 const FAILOVER_WITH_WAIT: Fault = Fault {
     name: "queue_failover_wait",
     cells: &queue_cells("Unreplicated purchases receive 503, so no accepted order is lost."),
@@ -142,8 +142,7 @@ fn with_replicas(cell: &Cell, topology: &mut Topology) {
 
 fn with_awaited_replicas(cell: &Cell, topology: &mut Topology) {
     with_replicas(cell, topology);
-    let replicas = ("OPTIONS", "--queue-replicas 1".to_string());
-    topology.services[0].env.push(replicas);
+    topology.accepts_data_loss = false;
 }
 
 async fn pending_entries(testbed: &FaultTestbed) -> Result<String, LabError> {
