@@ -602,6 +602,31 @@ async fn a_larger_batch_admits_no_more_purchases_during_a_stall() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_batches_that_can_conflict_shrink_near_the_sell_out() {
+    // The pre-check lets the buyers through in groups of 512.
+    for (strategy, stock, first_orders) in [
+        (Strategy::Database, 1_000_000, 512),
+        (Strategy::Database, 1000, 2 * 125),
+        (Strategy::Database, 300, 2 * 64),
+        (Strategy::Lock, 1000, 500),
+    ] {
+        let setup = Setup {
+            strategy,
+            stock,
+            batch_size: 500,
+            ..Setup::plain()
+        };
+        let mut rng = StdRng::seed_from_u64(0);
+        let calls = load(&setup.start(), 1e6, Duration::from_millis(1), &mut rng).await;
+        let booked_at = || with(&calls, Response::Booked).map(|it| it.time.end);
+        let first = booked_at().min().unwrap();
+        let in_first_batches = booked_at().filter(|at| *at < first + setup.round_trip / 2);
+        assert_eq!(in_first_batches.count(), first_orders, "{setup:?}");
+        assert_eq!(booked_at().count(), stock.min(1000), "{setup:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_purchase_whose_commit_is_in_doubt_receives_no_final_refusal() {
     // The sale ends between the failed commit and the second attempt.
     let sales = Setup {

@@ -72,6 +72,15 @@ impl StockTrend {
         unavailable_sku(purchase, &self.latest).is_some()
     }
 
+    /// Returns how many purchases like this one the stock covered.
+    pub(crate) fn covers(&self, purchase: &NewOrder) -> usize {
+        let lines = purchase.lines.iter();
+        let fewest = lines
+            .map(|line| self.latest.left_of(&line.sku) / line.quantity)
+            .min();
+        fewest.unwrap_or(0).max(0) as usize
+    }
+
     pub(super) fn has_opened(&self) -> bool {
         self.latest.now >= self.latest.opens_at
     }

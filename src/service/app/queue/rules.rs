@@ -19,6 +19,11 @@ const SHORT_QUEUE_MAX: usize = 256;
 /// The processes of a sale share its `HOLDS_MAX` reservations, and a stall leaves their outcome unknown.
 const GATE_PERMITS_MAX: usize = 256;
 
+/// Near the sell-out, a batch asks for at most one of this many parts of the remaining stock.
+const STOCK_PARTS: usize = 8;
+/// A batch of this size is cheap to roll back, so the remaining stock does not limit it.
+const SMALL_BATCH: usize = 64;
+
 /// The SKUs whose locks a purchase needs. It is empty if one lock covers the whole sale.
 ///
 /// Only purchases with the same locks share a batch, so that none waits for a lock that it does not need.
@@ -82,6 +87,18 @@ impl Rules {
     pub(super) fn gate_permits(&self) -> usize {
         self.batch_max
             .clamp(UNBATCHED_TRANSACTIONS, GATE_PERMITS_MAX)
+    }
+
+    /// Returns the largest batch for a stock that covers `purchases_left`.
+    ///
+    /// Without a distributed lock or a gate, concurrent batches can ask for the same last units, and the one that
+    /// finds too few is rolled back as a whole.
+    pub(super) fn batch_max_for(&self, purchases_left: usize) -> usize {
+        if self.family == Family::Database && !self.has_gate {
+            SMALL_BATCH.max(purchases_left / STOCK_PARTS)
+        } else {
+            usize::MAX
+        }
     }
 
     /// Returns what a batch waits for before its transaction begins.

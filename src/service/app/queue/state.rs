@@ -415,6 +415,10 @@ impl Step<'_> {
             && let Some(id) = self.next(&locks, |group| &group.waiting_for_batch)
         {
             let order = self.state.order(id);
+            let purchases_left = self.facts.stock.map_or(usize::MAX, |it| it.covers(&order));
+            if batch.len() >= self.state.rules.batch_max_for(purchases_left) {
+                break;
+            }
             self.state.put(id, Arc::clone(&order), Stage::InBatch);
             batch.push((id, order));
         }
