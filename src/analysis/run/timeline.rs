@@ -13,8 +13,6 @@ use super::fault::ScenarioId;
 
 /// The user whose purchase the fault interrupts.
 const VICTIM_USER: &str = "victim";
-/// The faults after which the other process completes the interrupted purchase.
-const HANDOVER_FAULTS: [&str; 2] = ["holder_kill", "long_pause"];
 /// The injection points between a lock holder's read of the stock and its write.
 const POINTS_AFTER_READ: [&str; 3] = ["read", "write", "close"];
 /// PostgreSQL's command tag for an update whose condition matched no row.
@@ -159,11 +157,13 @@ impl Builder<'_> {
         }
     }
 
+    /// The interrupted purchase goes to the victim first, and each retry to the other process.
     fn writer(&self, write: &StockWrite, at_ns: u64) -> Process {
         let is_cancellation = write.moved > 0;
-        let is_handed_over =
-            at_ns > self.fault_ns.start && HANDOVER_FAULTS.contains(&self.scenario.fault);
-        if (write.buyers == VICTIM_USER || is_cancellation) && !is_handed_over {
+        let calls = self.history.calls();
+        let attempts = calls.filter(|(_, _, call)| call.user == VICTIM_USER && call.sent < at_ns);
+        let retries = attempts.count().saturating_sub(1);
+        if is_cancellation || (write.buyers == VICTIM_USER && retries.is_multiple_of(2)) {
             Process::Victim
         } else {
             Process::Rival
@@ -212,6 +212,59 @@ impl Builder<'_> {
         match fence_rejections_by_process(self.history)[..] {
             [victim, _rival] => victim,
             _ => 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flashlock_trial::definition::Trial;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn call(at: u64, sent: u64, user: &str, answer: &str) -> Value {
+        json!([at, "buyer", {"call": {"due": 0, "sent": sent, "user": user, "key": 0, "answer": answer, "order": null}}])
+    }
+
+    fn write(at: u64, was: i64, buyers: &str) -> Value {
+        json!([at, "database", {"write": {"was": was, "became": was - 1, "moved": -1, "fence": [0, 0], "buyers": buyers}}])
+    }
+
+    #[test]
+    fn a_write_belongs_to_the_process_that_received_the_last_attempt() {
+        for (failures, writer) in [
+            (0, Process::Victim),
+            (1, Process::Rival),
+            (2, Process::Victim),
+        ] {
+            let cell = json!({"name": "db_restart.db-version.none.write", "breaks": [], "recovery_ms_max": 1, "why": ""});
+            let mut events = vec![
+                json!([0, "stage", {"cell": cell}]),
+                write(1, 20, "early"),
+                call(2, 0, "early", "booked"),
+                json!([10, "stage", "struck"]),
+            ];
+            events
+                .extend((0..failures).map(|n| call(21 + 10 * n, 5 + 20 * n, VICTIM_USER, "open")));
+            events.extend([
+                write(60, 19, VICTIM_USER),
+                call(61, 50, VICTIM_USER, "booked"),
+                json!([70, "stage", "healed"]),
+            ]);
+            let events: Vec<Event> = serde_json::from_value(json!(events)).unwrap();
+
+            let steps = reconstruct(&History::new(&Trial::default(), &events))
+                .unwrap()
+                .steps;
+            let writes = steps
+                .iter()
+                .filter(|step| matches!(step.action, Action::Write { .. }));
+            assert_eq!(
+                Vec::from_iter(writes.map(|step| step.process)),
+                [writer],
+                "{failures}"
+            );
         }
     }
 }
