@@ -560,6 +560,9 @@ async fn the_api_has_the_figures_of_the_published_strategies() {
             "{name}: run docs/results/rates.sh"
         );
 
+        let batched = figures["batched"]["orders_per_s"].as_f64();
+        assert_eq!(batched, parse(number(rates[name][1])), "{name}");
+
         let conditions = &figures["conditions"];
         assert_eq!(conditions["report"], STRATEGIES_REPORT);
         assert_eq!(conditions["database"], "postgres");
@@ -570,6 +573,7 @@ async fn the_api_has_the_figures_of_the_published_strategies() {
         let delay = conditions["round_trip_ms"].as_f64().unwrap();
         let processor = conditions["processor"].as_str().unwrap();
         for words in [
+            format!("version {}", conditions["version"].as_str().unwrap()),
             format!(" {delay} ms added to each round trip"),
             format!(" {processor}, {} shared cores", conditions["cores"]),
         ] {

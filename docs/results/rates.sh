@@ -45,6 +45,7 @@ jq -S --arg report docs/results/replicated/report.md '
   | map(
     . as $row
     | first(($run.latency[] | select(.name == $row.name + ", steady")), null) as $steady
+    | first($run.results[] | select(.trial.batch_max > 1 and (.trial | [.strategy, .guard, .booking]) == ($row.trial | [.strategy, .guard, .booking]))) as $batched
     | def outage($fault): first(
         ($run.faults[]
           | select(.landed[1] and (.cell.name | startswith("\($fault).\($row.trial.strategy).\($row.trial.guard).")))
@@ -54,6 +55,10 @@ jq -S --arg report docs/results/replicated/report.md '
     {
       key: .trial.strategy,
       value: {
+        batched: {
+          orders_per_s: ($batched.figures.selling_rate_per_s.value | as_printed),
+          batch_max: $batched.trial.batch_max
+        },
         orders_per_s: (.figures.selling_rate_per_s.value | as_printed),
         p99_ms: ($steady.figures.steady_p99_ms.value | if . then as_printed else null end),
         process_outage_s: outage("process_loss"),
@@ -66,6 +71,8 @@ jq -S --arg report docs/results/replicated/report.md '
           p99_buyers_per_s: $steady.trial.rate,
           cores: ($run.environment.machine.cores | tonumber),
           processor: $run.environment.machine.cpu,
+          version: $run.environment.machine.harness_version,
+          date: $run.environment.machine.date,
           report: $report
         } | without_nulls
       } | without_nulls

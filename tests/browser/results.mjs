@@ -28,7 +28,8 @@ test("the form shows published measurements, and the list filters by strategy", 
     await page.getByRole("radio", { name: "db-unique-insert" }).check();
     const selected = page.locator(".notice", { hasText: "db-unique-insert" });
     for (const [label, value] of [
-      ["Orders/s", published.orders_per_s],
+      ["Orders/s, batched", published.batched.orders_per_s],
+      ["Orders/s, unbatched", published.orders_per_s],
       ["p99 latency (ms)", published.p99_ms],
       ["Outage if a process is killed (s)", published.process_outage_s],
     ]) {

@@ -44,7 +44,7 @@ test("reading about another strategy resets no setting", async (t) => {
 
     await page.getByText("Unavailable strategies").click();
     const unavailable = page.locator(".unavailable > details", { hasText: missing });
-    await see(unavailable, `${published.orders_per_s.toLocaleString("en")} orders/s`);
+    await see(unavailable, `${published.batched.orders_per_s.toLocaleString("en")} orders/s`);
     await unavailable.locator("summary").click();
     await see(unavailable, "Outage if a process is killed");
     await audit(page, "unavailable");

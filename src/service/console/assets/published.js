@@ -5,17 +5,19 @@ import { formatNumber, paragraph, t, translated } from "./text.js";
 import { definitions } from "./widgets.js";
 
 /**
- * Returns the rate and the p99 in one line, so that strategies can be compared at a glance.
+ * Returns the batched and the unbatched rate in one line, so that strategies can be compared at a glance.
  *
  * @param {Strategy} strategy
  */
 export function publishedSummary({ published }) {
-  const { orders_per_s: rate, p99_ms: p99 } = published ?? {};
+  if (!published) {
+    return false;
+  }
   const parts = [
-    rate !== undefined && t("published-summary-rate", { rate }),
-    p99 !== undefined && t("published-summary-p99", { p99 }),
-  ].filter(Boolean);
-  return parts.length > 0 && h("span", { class: "published" }, parts.join(" · "));
+    t("published-summary-rate", { rate: published.batched.orders_per_s }),
+    t("published-summary-unbatched", { rate: published.orders_per_s }),
+  ];
+  return h("span", { class: "published" }, parts.join(" · "));
 }
 
 /** @param {Strategy} strategy */
@@ -24,7 +26,8 @@ export function publishedDetails({ published }) {
     return h("p", {}, t("published-none"));
   }
   const values = [
-    { label: t("order-rate"), value: published.orders_per_s },
+    { label: t("published-rate"), value: published.batched.orders_per_s },
+    { label: t("published-unbatched-rate"), value: published.orders_per_s },
     { label: t("published-p99"), value: published.p99_ms },
     { label: t("published-process-outage"), value: published.process_outage_s },
     { label: t("published-node-outage"), value: published.node_outage_s },
@@ -35,19 +38,23 @@ export function publishedDetails({ published }) {
   return [
     h("h3", {}, t("published")),
     definitions("metrics", Object.fromEntries(measured)),
-    h("p", {}, conditions(published.conditions)),
+    h("p", {}, conditions(published.conditions, published.batched.batch_max)),
     h("p", {}, t("published-caveat", { report: published.conditions.report })),
   ];
 }
 
-/** @param {PublishedConditions} conditions */
-function conditions(conditions) {
-  const { replicated, round_trip_ms, batch_max, p99_buyers_per_s, cores, processor } = conditions;
+/**
+ * @param {PublishedConditions} conditions
+ * @param {number} batchMax
+ */
+function conditions(conditions, batchMax) {
+  const { replicated, round_trip_ms, version, date, p99_buyers_per_s, cores, processor } = conditions;
   const database = translated(`database-${conditions.database}`, conditions.database);
   return paragraph(
     replicated ? t("published-replicated", { database }) : t("published-single", { database }),
     t("published-machine", { cores, processor, delay: round_trip_ms }),
-    batch_max === 1 ? t("published-unbatched") : t("published-batched", { count: batch_max }),
+    t("published-batched", { count: batchMax }),
     p99_buyers_per_s !== undefined && t("published-load", { rate: p99_buyers_per_s }),
+    t("published-version", { version: date ? `${version} (${date})` : version }),
   );
 }

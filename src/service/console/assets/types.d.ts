@@ -122,7 +122,8 @@ interface Strategy {
   missing?: string;
   options: string[];
   published?: {
-    orders_per_s?: number;
+    batched: { orders_per_s: number; batch_max: number };
+    orders_per_s: number;
     p99_ms?: number;
     process_outage_s?: number;
     node_outage_s?: number;
@@ -138,6 +139,8 @@ interface PublishedConditions {
   p99_buyers_per_s?: number;
   cores: number;
   processor: string;
+  version: string;
+  date?: string;
   report: string;
 }
 

@@ -12,7 +12,8 @@ use super::StrategyKind;
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PublishedResult {
-    /// The peak throughput on one product.
+    batched: BatchedResult,
+    /// The peak throughput on one product, with a transaction for each order. The other metrics are unbatched too.
     orders_per_s: f64,
     /// The 99th percentile of a purchase's latency, at `conditions.p99_buyers_per_s`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -29,6 +30,16 @@ pub(crate) struct PublishedResult {
     conditions: PublishedConditions,
 }
 
+/// The result with batching, which every activity has by default.
+#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(deny_unknown_fields)]
+struct BatchedResult {
+    /// The peak throughput on one product.
+    orders_per_s: f64,
+    /// The most orders in one transaction of that benchmark.
+    batch_max: u32,
+}
+
 /// The setup of a published benchmark.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -38,7 +49,7 @@ struct PublishedConditions {
     replicated: bool,
     /// The delay that was added to each round trip between servers.
     round_trip_ms: f64,
-    /// The most orders in one transaction.
+    /// The most orders in one transaction, except for `batched`.
     batch_max: u32,
     /// The arrival rate at which `p99_ms` was measured.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,6 +58,12 @@ struct PublishedConditions {
     /// The number of cores, which all servers and clients shared.
     cores: u32,
     processor: String,
+    /// The version of flashlock that was measured.
+    version: String,
+    /// The day of the run in UTC, if it has recorded that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, format = Date)]
+    date: Option<String>,
     /// The path of the full report in flashlock's repository.
     report: String,
 }
