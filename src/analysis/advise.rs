@@ -222,11 +222,11 @@ fn has_ordinary_batch(run: &Run) -> bool {
 pub(crate) fn variations(run: &Run, requirements: &Requirements) -> Vec<Text> {
     let first = |requirements: &Requirements| {
         let ranking = Ranking::new(run, requirements);
-        let best = ranking
-            .recommended()
-            .or_else(|| ranking.answer().filter(|_| !run.is_own_sale()))?
-            .row;
-        Some((best.name.clone(), best.label()))
+        if let Some(best) = ranking.recommended() {
+            return Some(best.row.label());
+        }
+        let closest = ranking.answer().filter(|_| !run.is_own_sale())?;
+        Some(text!("advice-only-closest", row = closest.row.label()))
     };
     let recommended = first(requirements);
     Variation::iter()
@@ -234,7 +234,7 @@ pub(crate) fn variations(run: &Run, requirements: &Requirements) -> Vec<Text> {
         .filter_map(|variation| {
             let best = first(&variation.apply(run, requirements.clone()));
             let is_changed = best != recommended;
-            let best = best.map_or(text!("advice-nothing"), |(_, label)| label);
+            let best = best.unwrap_or(text!("advice-nothing"));
             is_changed.then(|| text!("labelled", label = variation.label(), content = best))
         })
         .collect()

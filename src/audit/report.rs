@@ -60,6 +60,7 @@ pub(crate) fn document(audit: &Audit, dir: &Path) -> Document {
         title: text!("audit-title", name = audit.shop.as_str()),
         summary: summary(audit, dir),
         brief: None,
+        data_files: &["report.json"],
         citation: citation(command(&audit.arguments), Some(&audit.machine)),
         chapters,
     }

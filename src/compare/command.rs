@@ -13,7 +13,8 @@ pub fn without_defaults(mut options: Vec<String>) -> Vec<String> {
     };
     for index in (0..options.len()).rev() {
         let option = options.remove(index);
-        if plan_file_of(&options).as_ref() != Some(&plan) {
+        // The default seed differs in each process, so the citation would depend on who builds the report.
+        if option.starts_with("--seed ") || plan_file_of(&options).as_ref() != Some(&plan) {
             options.insert(index, option);
         }
     }
@@ -33,6 +34,13 @@ fn plan_file_of(options: &[String]) -> Option<PlanFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_seed_is_cited_even_if_this_process_has_chosen_it() {
+        let arguments = Arguments::try_parse_from(["compare"]).unwrap();
+        let seed = format!("--seed {}", arguments.with_defaults().unwrap().seed);
+        assert_eq!(without_defaults(vec![seed.clone()]), [seed]);
+    }
 
     #[test]
     fn only_the_options_that_change_the_plan_are_cited() {

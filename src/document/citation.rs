@@ -4,7 +4,7 @@ use flashlock_platform::facts::{COMMIT_FIELD, Facts, VERSION_FIELD};
 
 use crate::text::{Text, text};
 
-/// Names the version, the `command` and the `machine` of a run. Earlier releases recorded less.
+/// Names the version, the date, the `command` and the `machine` of a run. Earlier releases recorded less.
 pub fn citation(command: String, machine: Option<&Facts>) -> Text {
     let fact = |name| machine?.get(name).filter(|it| !it.is_empty());
     let hardware = [
@@ -16,11 +16,13 @@ pub fn citation(command: String, machine: Option<&Facts>) -> Text {
     if hardware.is_empty() {
         hardware.push(text!("citation-unknown"));
     }
+    let version = machine
+        .and_then(version)
+        .unwrap_or_else(|| text!("citation-no-version"));
+    let date = fact("date").map(|date| date.as_str().into());
     text!(
         "citation",
-        version = machine
-            .and_then(version)
-            .unwrap_or_else(|| text!("citation-no-version")),
+        version = Text::list([version].into_iter().chain(date)),
         machine = Text::List(hardware),
         command = command
     )

@@ -35,7 +35,9 @@ pub struct Document {
     /// What the terminal shows by default, if the summary is too long for one screen.
     pub brief: Option<Summary>,
     pub chapters: Vec<Chapter>,
-    /// The last line, which names the version, the command and the machine.
+    /// The files beside the page that have its data.
+    pub data_files: &'static [&'static str],
+    /// The last line, which names the version, the date, the command and the machine.
     pub citation: Text,
 }
 
@@ -153,7 +155,7 @@ pub struct Chart {
 }
 
 pub enum Plot {
-    /// A panel gets a new scale of throughput if it is faster than those above it.
+    /// All panels have the same scales.
     Bars(Vec<Panel>),
     Lines(LineChart),
     Timeline(Timeline),

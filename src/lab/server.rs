@@ -203,7 +203,7 @@ impl ServerKind {
 pub(crate) const MACHINE: &str =
     "echo cpu:$(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1)
     echo kernel:$(uname -r); echo load:$(cut -d ' ' -f 1-3 /proc/loadavg)
-    echo file_system:$(stat -f -c %T .)";
+    echo date:$(date -u +%F); echo file_system:$(stat -f -c %T .)";
 
 /// Returns the value of the status field `fact`, or `"unknown"` if it is missing.
 pub fn says<'a>(node: &'a Facts, fact: &str) -> &'a str {

@@ -31,6 +31,7 @@ use uuid::Uuid;
 use self::batches::Batches;
 pub use self::batches::EXTRA_STATEMENTS_TIME;
 pub(super) use self::buyer_set::write_stock_back;
+pub use self::deduction::REDIS_LOCK_LEASE;
 pub use self::flag::FLAG_LIFETIME;
 use self::flag::Flags;
 pub use self::library::{LibraryLock, LibraryReports, LibrarySetup, OWNERS, OpenHold};

@@ -101,6 +101,7 @@ pub(crate) fn document(results: &Verification) -> Document {
         title: text!("verify-title", name = record.library.name.as_str()),
         summary: summary(results),
         brief: None,
+        data_files: &["report.json"],
         citation: citation(results.command.clone(), results.environment.get("machine")),
         chapters,
     }

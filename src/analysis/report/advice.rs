@@ -311,6 +311,18 @@ mod tests {
     }
 
     #[test]
+    fn a_design_that_is_too_slow_is_never_a_first_choice() {
+        let sale = "stock = 10000\nbuyers = 50000\npeak_rate_per_s = 5000\ndatabase = 'mysql'\n\
+                    transactions = 'ordinary'\nbatching = false";
+        let run = built_in_run(&toml::from_str(sale).unwrap()).unwrap();
+        let variations = advice(&run, sale)["would_change_it"].to_string();
+        assert!(
+            variations.contains("ten times the stock: none (the closest is"),
+            "{variations}"
+        );
+    }
+
+    #[test]
     fn no_delay_is_added_to_sqlite_or_to_a_run_with_its_own() {
         let mut run = postgres();
         let sqlite = advice(&run, "database = 'sqlite'");

@@ -34,6 +34,7 @@ pub(super) fn document(results: &Results, dir: &Path) -> Document {
         title: text!("incident-title"),
         summary: summary(results),
         brief: None,
+        data_files: &["report.json"],
         citation: citation(command, results.environment.get("machine")),
         chapters: vec![Chapter {
             anchor: "incidents",

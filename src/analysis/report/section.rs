@@ -102,6 +102,7 @@ pub(super) fn document(run: &Run, dir: &Path, without_defaults: WithoutDefaults)
         summary: summary::summary(run, &map, &dir),
         brief: summary::one_screen(run, &map, &dir),
         chapters,
+        data_files: &["report.csv", "report.json"],
         citation: citation(
             command::short_command(run, &dir, without_defaults),
             run.environment.get("machine"),

@@ -83,12 +83,16 @@ impl Row {
     }
 
     /// Names the strategy, its variant and its guard.
-    pub(crate) fn strategy_label(&self) -> Text {
+    pub(crate) fn strategy_name(&self) -> String {
         let name = self.trial.qualified_strategy();
         match self.trial.named_guard() {
-            Some(guard) => format!("{name} + {guard}").into(),
-            None => name.into(),
+            Some(guard) => format!("{name} + {guard}"),
+            None => name,
         }
+    }
+
+    pub(crate) fn strategy_label(&self) -> Text {
+        self.strategy_name().into()
     }
 
     /// Names the design of an ordinary transaction, where the context says that it is one.

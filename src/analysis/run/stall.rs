@@ -5,7 +5,9 @@
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::LockTerms;
 use flashlock_service::domain::strategy::StrategyKind;
+use flashlock_trial::definition::{Deduction, Subject};
 use flashlock_trial::fault::catalogue::outage::{IDLE_TRANSACTION_TIMEOUT, ZOOKEEPER_TICK};
+use flashlock_trial::ordinary::REDIS_LOCK_LEASE;
 use serde::Serialize;
 
 use super::Row;
@@ -26,6 +28,21 @@ pub(crate) enum Stall {
 }
 
 impl Row {
+    /// Returns the default lease of the row's lock in seconds, if it has one of flashlock's.
+    pub(crate) fn lease_s(&self) -> Option<f64> {
+        match self.trial.subject {
+            Subject::Ordinary(design) => {
+                (design.deduction == Deduction::RedisLock).then(|| REDIS_LOCK_LEASE.as_secs_f64())
+            }
+            Subject::Library { .. } => None,
+            Subject::Strategy(_) | Subject::Variant(..) => match self.strategy() {
+                StrategyKind::Zookeeper => Some(ZOOKEEPER_SESSION_TIMEOUT_S),
+                StrategyKind::NoLock => None,
+                kind => kind.has_lock().then(default_lease_s),
+            },
+        }
+    }
+
     /// Returns the stall if a process pauses just before it writes the stock.
     pub(crate) fn stall_before_write(&self) -> Stall {
         // The transaction already holds SQLite's only write lock.
@@ -49,7 +66,7 @@ impl Row {
             | StrategyKind::Rslock
             | StrategyKind::Etcd
             | StrategyKind::DbUniqueInsert => Stall::Bounded {
-                seconds: LockTerms::default().ttl_ms as f64 / 1e3,
+                seconds: default_lease_s(),
                 setting: "lock.ttl_ms",
             },
             StrategyKind::DbConditionalUpdate
@@ -75,6 +92,10 @@ impl Row {
             setting,
         }
     }
+}
+
+fn default_lease_s() -> f64 {
+    LockTerms::default().ttl_ms as f64 / 1e3
 }
 
 #[cfg(test)]

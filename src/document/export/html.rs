@@ -24,6 +24,7 @@ pub(crate) fn render(document: &Document, language: Language) -> String {
         title => page.text(&document.title),
         summary => page.summary(&document.summary),
         chapters,
+        data_files => Serde(document.data_files),
         citation => page.text(&document.citation),
         styles => [CHART_STYLE, BASE_STYLE, include_str!("html/page.css")].concat(),
         script => include_str!("html/page.js"),
@@ -88,7 +89,7 @@ impl Page {
     }
 
     fn chart(self, chart: &Chart) -> Value {
-        context! { id => &chart.id, svg => Value::from_safe_string(svg::inline(chart, self.0)) }
+        context! { id => &chart.id, path => chart.path(), svg => Value::from_safe_string(svg::inline(chart, self.0)) }
     }
 
     fn table(self, table: &Table) -> Value {

@@ -20,6 +20,8 @@ const READ_STOCK: &str =
     "SELECT available, version FROM activity_sku WHERE activity_id = ? AND sku = ?";
 /// How long a buyer waits for the Redis lock, or retries after version conflicts.
 const CONTENTION_WAIT: Duration = Duration::from_secs(10);
+/// The lease of the Redis lock, which a watchdog renews.
+pub const REDIS_LOCK_LEASE: Duration = Duration::from_secs(3);
 
 impl Purchase<'_> {
     pub(super) async fn deduct(&self) -> Booked {
@@ -115,6 +117,7 @@ impl Purchase<'_> {
             .map_err(|_invalid| Refusal::Internal)?;
         let options = LockOptions {
             wait: CONTENTION_WAIT,
+            ttl: REDIS_LOCK_LEASE,
             ..LockOptions::default()
         };
         let client = self.servers.lock(StrategyKind::RedisSetNx)?.with(options);

@@ -187,12 +187,15 @@ fn a_report_ends_with_the_version_the_machine_and_the_command() {
     assert!(markdown.contains("version not recorded"), "{markdown}");
 
     let run = Recorded::new();
-    run.replace(r#""cpu":"#, r#""harness_version": "9.8.7", "cpu":"#);
+    run.replace(
+        r#""cpu":"#,
+        r#""harness_version": "9.8.7", "date": "2030-01-02", "cpu":"#,
+    );
     run.command(&["report"]);
     let markdown = run.read("report.md");
     let last = markdown.lines().last().unwrap();
     for part in [
-        "To cite: flashlock, version 9.8.7",
+        "To cite: flashlock, version 9.8.7, 2030-01-02.",
         "Machine: AMD EPYC, 2 cores",
         "Command: flashlock compare ",
         "--crowd 4",
@@ -231,6 +234,20 @@ fn every_link_in_the_page_has_a_target() {
     let run = Recorded::new();
     run.command(&["report"]);
     let html = run.read("report.html");
+
+    let unescaped = html.replace("&#x2f;", "/");
+    let links = unescaped
+        .split("href=\"")
+        .skip(1)
+        .map(|it| it.split_once('"').unwrap().0);
+    let files = Vec::from_iter(links.filter(|link| !link.starts_with('#')));
+    assert!(
+        files.contains(&"report.csv") && files.contains(&"charts/throughput.svg"),
+        "{files:?}"
+    );
+    for file in files {
+        assert!(run.path(file).is_file(), "{file}");
+    }
 
     assert!(html.contains("href=\"#timeline-2"));
     for link in html.split("href=\"#").skip(1) {

@@ -75,7 +75,7 @@ fn measured<'a>(run: &'a Run, row: &Row) -> Option<&'a Row> {
 
 fn which_lock(run: &Run, locks: &[&Row]) -> Option<Text> {
     let (fastest, others) = locks.split_first()?;
-    let name = |row: &Row| Text::from(row.trial.qualified_strategy());
+    let name = Row::strategy_label;
     let speed = format_number(rate(fastest));
     let mut sentences = vec![if others.is_empty() {
         text!("answer-only-lock", lock = name(fastest), rate = speed)

@@ -3,7 +3,7 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Table};
 use flashlock_trial::definition::Workload;
-use flashlock_trial::metrics::steady::{P50, P99};
+use flashlock_trial::metrics::steady::P99;
 
 use super::condition::titled;
 use super::contender::{Contender, Group};
@@ -12,14 +12,13 @@ use super::{decision, locks, notes, overview, steady};
 use crate::by_id;
 use crate::run::Run;
 
-/// Lists the rates, the latency, the outage after a crash and the safety, as far as they were measured.
+/// Lists the rates, the p99, the outage after a crash and the safety, as far as they were measured.
 /// The reader's own code and the service have a group each, because their rates are not comparable.
 pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
     let service_start = contenders.partition_point(|it| it.group == Group::OwnCode);
-    let has_failovers = run.rows_with(Workload::NodeLoss).next().is_some();
     let rows = contenders.into_iter().map(|contender| {
         let measured = Vec::from_iter(contender.rows());
-        let [p50, p99] = steady::cells(run, &measured);
+        let [_p50, p99] = steady::cells(run, &measured);
         let outage = measured.first().map(|row| decision::crash_cell(run, row));
         let failovers = measured.first().map(|row| locks::failover_cells(run, row));
         let [node_killed, node_frozen] = failovers.unwrap_or([Cell::Missing, Cell::Missing]);
@@ -27,8 +26,6 @@ pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
             Cell::Text(contender.label),
             speed_cell(run, contender.unbatched),
             speed_cell(run, contender.batched),
-            // A terminal has no room for both.
-            if has_failovers { Cell::Missing } else { p50 },
             p99,
             outage.unwrap_or(Cell::Missing),
             node_killed,
@@ -37,7 +34,7 @@ pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
         ]
     });
     let mut headings = overview::speed_headings(run).to_vec();
-    headings.extend([P50, P99].map(by_id::metric));
+    headings.push(by_id::metric(P99));
     headings.push(text!("locks-outage"));
     headings.extend([text!("brief-node-killed"), text!("brief-node-frozen")]);
     headings.push(text!("chapter-safety"));
@@ -70,6 +67,7 @@ pub(super) fn notes(run: &Run, table: &Table) -> Vec<Text> {
         latency.map(|rate| text!("brief-latency", rate = rate)),
         steady::batching(run),
         has_column(text!("locks-outage")).then(|| text!("brief-outage")),
+        leases(run).filter(|_| has_column(text!("locks-outage"))),
     ];
     let legend = Vec::from_iter(legend.into_iter().flatten());
 
@@ -79,4 +77,20 @@ pub(super) fn notes(run: &Run, table: &Table) -> Vec<Text> {
     notes.extend((!legend.is_empty()).then_some(Text::Sentences(legend)));
     notes.extend(steady::caveats(run));
     notes
+}
+
+/// Names the leases of the rows that were killed, from the shortest. Only a lease that one row has names its row.
+fn leases(run: &Run) -> Option<Text> {
+    let killed = run.rows_with(Workload::Crash);
+    let mut leases = Vec::from_iter(killed.filter_map(|row| Some((row.lease_s()?, row))));
+    leases.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let parts = leases.chunk_by(|a, b| a.0 == b.0).map(|rows| match rows {
+        [(seconds, row)] => text!(
+            "brief-lease-of",
+            seconds = *seconds,
+            row = row.design_label()
+        ),
+        _ => text!("brief-lease-of-others", seconds = rows[0].0),
+    });
+    (!leases.is_empty()).then(|| text!("brief-leases", leases = Text::list(parts)))
 }

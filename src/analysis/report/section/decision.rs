@@ -55,7 +55,7 @@ pub(super) fn conclusion(run: &Run) -> Option<Conclusion> {
         .chain(outage::headings());
     let cells = rows.iter().map(|row| {
         let names = [
-            Cell::text(row.trial.strategy().to_string()),
+            Cell::Text(row.strategy_label()),
             Cell::Text(servers(run, row)),
         ];
         names.into_iter().chain(outage::cells(run, row)).collect()
@@ -110,7 +110,7 @@ fn cells(run: &Run, row: &Row) -> Vec<Cell> {
     let measured = run.at(row, run.headline_condition());
     let unbatched = measured.filter(|row| !row.trial.is_batched());
     let mut cells = vec![
-        Cell::text(row.trial.strategy().to_string()),
+        Cell::Text(row.strategy_label()),
         unbatched
             .and_then(Row::throughput)
             .map_or(Cell::Missing, Cell::Rate),

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Status};
-use flashlock_service::domain::activity::Guard;
+use flashlock_service::domain::activity::{Booking, Guard};
 
 use super::decision::{safety_problem, stall_label};
 use super::distinct;
@@ -24,14 +24,14 @@ pub(super) fn entries(run: &Run) -> Vec<Entry<'_>> {
     let is_shown =
         |row: &&Row| row.is_candidate() || (row.is_control() && row.has_guard(Guard::None));
     let mut rows: Vec<_> = run.results().iter().filter(is_shown).collect();
-    let names = distinct(rows.iter().copied().map(label));
+    let names = distinct(rows.iter().copied().map(identity));
     rows.sort_by_key(|row| Reverse((row.trial.guard_strength(), row.trial.batch_max())));
-    let entry = |name: Text| Entry {
+    let entry = |name| Entry {
         run,
         rows: rows
             .iter()
             .copied()
-            .filter(|row| label(row) == name)
+            .filter(|row| identity(row) == name)
             .collect(),
     };
     let mut entries: Vec<_> = names.into_iter().map(entry).collect();
@@ -97,9 +97,14 @@ impl<'a> Entry<'a> {
     }
 }
 
+/// Returns what the rows of an entry have in common.
+fn identity(row: &Row) -> (String, Booking) {
+    (row.trial.qualified_strategy(), row.trial.booking())
+}
+
 pub(super) fn label(row: &Row) -> Text {
     if row.is_control() {
         return text!("summary-control", name = row.trial.qualified_strategy());
     }
-    row.with_booking(row.trial.qualified_strategy().into())
+    row.with_booking(row.strategy_label())
 }

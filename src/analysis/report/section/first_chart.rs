@@ -4,7 +4,6 @@ use flashlock_document::citation::version;
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Bar, Chart, Panel};
 use flashlock_service::domain::activity::Guard;
-use flashlock_trial::definition::Design;
 
 use super::condition::titled;
 use super::contender::{Contender, Group};
@@ -13,28 +12,22 @@ use super::{headline, overview, setup, steady};
 use crate::advise::Field;
 use crate::run::{Row, Run};
 
-/// Each kind of design has a panel, so that the fast ones do not dwarf the locks.
+/// Shows the reader's own code, and then the service with and without batching.
 pub(super) fn chart(run: &Run, contenders: &[Contender]) -> Option<Chart> {
-    let unbatched = |title, group| {
-        let members = contenders.iter().filter(|it| it.group == group);
-        let bars = members.filter_map(|it| bar_of(run, it, it.unbatched?));
-        Panel {
-            title,
-            bars: bars.collect(),
-        }
-    };
+    let own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
+    let service = contenders
+        .iter()
+        .filter(|it| matches!(it.group, Group::ServiceWithLock | Group::ServiceWithoutLock));
+    let own_rows = own_code.flat_map(|it| it.rows().filter_map(|row| bar_of(run, it, row)));
+    let batched = service
+        .clone()
+        .filter_map(|it| bar_of(run, it, it.batched?));
+    let unbatched = service.filter_map(|it| bar_of(run, it, it.unbatched?));
+    let panel = |title, bars| Panel { title, bars };
     let panels = vec![
-        unbatched(text!("chart-own-code"), Group::OwnCode),
-        unbatched(text!("chart-service-locks"), Group::ServiceWithLock),
-        unbatched(text!("chart-service-others"), Group::ServiceWithoutLock),
-        if is_about_own_batching(run, contenders) {
-            own_batching(run, contenders)
-        } else {
-            Panel {
-                title: text!("chart-batching"),
-                bars: batched_bars(run, contenders.iter()),
-            }
-        },
+        panel(text!("chart-own-code"), own_rows.collect()),
+        panel(text!("chart-service-batched"), batched.collect()),
+        panel(text!("chart-service-unbatched"), unbatched.collect()),
     ];
     let mut bars = panels.iter().flat_map(|panel| &panel.bars);
     let title = match steady::rate(run).filter(|_| bars.any(|bar| bar.p99_ms.is_some())) {
@@ -56,36 +49,6 @@ pub(super) fn chart(run: &Run, contenders: &[Contender]) -> Option<Chart> {
     })
 }
 
-/// Returns whether the last panel shows the reader's code. It shows the service instead if that
-/// code did not batch, or if the service's strategies have no other panel.
-fn is_about_own_batching(run: &Run, contenders: &[Contender]) -> bool {
-    let mut own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
-    let has_own_batches = own_code.any(|it| it.batched.is_some());
-    let has_service_panel = overview::main_field(run) == Field::Unbatched;
-    run.has_only_locks() || (has_own_batches && has_service_panel)
-}
-
-/// Shows batching in the reader's code beside the update that it improves.
-fn own_batching(run: &Run, contenders: &[Contender]) -> Panel {
-    let own_code = contenders.iter().filter(|it| it.group == Group::OwnCode);
-    let mut bars = batched_bars(run, own_code);
-    if !bars.is_empty() {
-        bars.extend(contenders.iter().find_map(|it| {
-            let is_update = |row: &&Row| row.trial.design() == Some(Design::UPDATE_LAST);
-            bar_of(run, it, it.unbatched.filter(is_update)?)
-        }));
-    }
-    Panel {
-        title: text!("chart-own-batching"),
-        bars,
-    }
-}
-
-fn batched_bars<'a>(run: &Run, contenders: impl Iterator<Item = &'a Contender<'a>>) -> Vec<Bar> {
-    let bars = contenders.filter_map(|it| bar_of(run, it, it.batched?));
-    bars.collect()
-}
-
 fn bar_of(run: &Run, contender: &Contender, row: &Row) -> Option<Bar> {
     if row.trial.subject.is_library() && !run.has_passed(row) {
         return None;
@@ -103,7 +66,7 @@ fn caption(run: &Run, contenders: &[Contender]) -> Text {
     let sentences = [
         headline::counts(run),
         Some(text!("chart-intervals")),
-        has_fence.then(|| text!("chart-fenced-locks")),
+        has_fence.then(|| text!("chart-fence")),
         setup::async_exception(rows()),
         Some(setup::statement(run, &[run.headline_condition()])),
         setup::batch_clients(run),

@@ -3,7 +3,8 @@
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Chart, Section, Status, Table};
 use flashlock_trial::check::Verdict;
-use flashlock_trial::definition::Front;
+use flashlock_trial::definition::{Front, Workload};
+use flashlock_trial::metrics::lock_faults::SECOND_HOLDERS;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
 
 use super::decision::rate_cell;
@@ -102,9 +103,29 @@ pub(super) fn safety(run: &Run, row: &Row) -> Cell {
             Status::Good,
             text!("ordinary-flag", seconds = FLAG_LIFETIME.as_secs_f64()),
         ),
-        _ if run.has_survived_pause(row) => Cell::status(Status::Good, text!("verdict-safe")),
+        _ if run.has_survived_pause(row) => survival_cell(run, row),
         _ => Cell::status(Status::Good, text!("verdict-safe-under-load")),
     }
+}
+
+/// Says what has kept the stock right when the holder of a lock was paused.
+fn survival_cell(run: &Run, row: &Row) -> Cell {
+    let measured = run.at(row, run.headline_condition()).unwrap_or(row);
+    let pause = run.with_workload(measured, Workload::HolderPause);
+    let verdict = if pause.and_then(|it| it.figure(SECOND_HOLDERS)) > Some(0.0) {
+        text!("verdict-safe-by-update")
+    } else {
+        text!("verdict-safe")
+    };
+    Cell::status(Status::Good, verdict)
+}
+
+/// Explains [`survival_cell`], if one of `cells` credits the update.
+pub(super) fn survival_note<'a>(mut cells: impl Iterator<Item = &'a Cell>) -> Option<Text> {
+    let verdict = text!("verdict-safe-by-update");
+    cells
+        .any(|cell| cell.verdict() == Some(&verdict))
+        .then(|| text!("summary-safe-by-update"))
 }
 
 /// Shows the worst verdict on a design, including its steady load and its crash.
@@ -124,9 +145,7 @@ pub(super) fn checks_cell(run: &Run, row: &Row) -> Cell {
     let violated = checks.filter(|(_, finding)| finding.verdict == Verdict::Violated);
     let violated = distinct(violated.map(|(id, _)| by_id::invariant(id)));
     match run.lock_verdict(row) {
-        Verdict::Ok if run.has_survived_pause(row) => {
-            Cell::status(Status::Good, text!("verdict-safe"))
-        }
+        Verdict::Ok if run.has_survived_pause(row) => survival_cell(run, row),
         Verdict::Ok | Verdict::NotTried => {
             Cell::status(Status::Good, text!("verdict-safe-under-load"))
         }

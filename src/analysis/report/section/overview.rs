@@ -84,6 +84,7 @@ fn legend(run: &Run, tables: &[Table], entries: &[Entry]) -> Vec<Text> {
     notes.extend(decision::other_condition(run));
     notes.extend(worst_stall(run).filter(|_| has_pauses));
     notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
+    notes.extend(ordinary::survival_note(cells()));
     notes.extend(ordinary::lua_note(run));
 
     let derived = notes::derived(cells().filter_map(Cell::verdict).chain(&notes));
@@ -140,13 +141,19 @@ fn own_code_table(run: &Run) -> Table {
     table
 }
 
-fn measure_headings() -> [Text; 4] {
+fn measure_headings() -> [Text; 5] {
     let [refusals, p50, p99] = [refusal::RATE, P50, P99].map(by_id::metric);
-    [refusals, p50, p99, text!("locks-outage")]
+    [
+        refusals,
+        p50,
+        p99,
+        text!("locks-lease"),
+        text!("locks-outage"),
+    ]
 }
 
 /// Shows each figure of the first of a design's `rows` that has it.
-fn measure_cells(run: &Run, rows: &[&Row]) -> [Cell; 4] {
+fn measure_cells(run: &Run, rows: &[&Row]) -> [Cell; 5] {
     let refusing = rows.iter().find(|row| row.figure(refusal::RATE).is_some());
     let [p50, p99] = steady::cells(run, rows);
     // The summary of a replicated run has a table of outages.
@@ -154,7 +161,17 @@ fn measure_cells(run: &Run, rows: &[&Row]) -> [Cell; 4] {
         Some(row) if !run.is_replicated() => decision::crash_cell(run, row),
         _ => Cell::Missing,
     };
-    [refusals_cell(run, refusing.copied()), p50, p99, outage]
+    let lease = match (&outage, rows.first().and_then(|row| row.lease_s())) {
+        (Cell::Missing, _) | (_, None) => Cell::Missing,
+        (_, Some(seconds)) => Cell::text(seconds.to_string()),
+    };
+    [
+        refusals_cell(run, refusing.copied()),
+        p50,
+        p99,
+        lease,
+        outage,
+    ]
 }
 
 /// Shows the throughput at both ends of a sweep.

@@ -117,7 +117,7 @@ pub(super) struct Named {
 pub(super) fn extremes(rows: &[&Row], value: impl Fn(&Row) -> Option<f64>) -> Option<Extremes> {
     let named = |row: &&Row| {
         Some(Named {
-            name: row.trial.qualified_strategy(),
+            name: row.strategy_name(),
             value: value(row).filter(|it| it.is_finite())?,
         })
     };

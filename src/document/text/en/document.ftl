@@ -36,7 +36,6 @@ setup-version = version { $version }
 chart-unsafe = unsafe
 chart-no-lock = No distributed lock
 chart-p99 = p99 (ms)
-chart-new-scale = Orders/s (new scale)
 
 decision-throughput = Orders/s
 

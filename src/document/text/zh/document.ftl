@@ -36,7 +36,6 @@ setup-version = 版本 { $version }
 chart-unsafe = 不安全
 chart-no-lock = 不用分布式锁
 chart-p99 = p99（毫秒）
-chart-new-scale = 单/秒（刻度不同）
 
 decision-throughput = 单/秒
 
