@@ -11,7 +11,7 @@ import { definitions } from "./widgets.js";
  */
 export function publishedSummary({ published }) {
   if (!published) {
-    return false;
+    return undefined;
   }
   const parts = [
     t("published-summary-rate", { rate: published.batched.orders_per_s }),
