@@ -91,18 +91,22 @@ fn the_json_and_the_first_chart_have_the_design_that_the_summary_recommends() {
         "ordinary batch"
     );
     assert!(opening(&run).contains(r#"the design "batch""#));
-    assert_eq!(panels(&run).last().unwrap(), &["batch", "update-last"]);
+    assert_eq!(panels(&run)[0], ["batch", "update-last"]);
 }
 
 #[test]
-fn no_fast_design_shares_a_scale_with_the_locks_of_the_service() {
+fn the_first_chart_has_every_lock_of_the_service_with_and_without_batching() {
     let panels = panels(&published("compare"));
-    assert_eq!(panels[0], ["update-last", "redis-lock"]);
+    let [own_code, batched, unbatched] = &panels[..] else {
+        panic!("{panels:?}")
+    };
+    assert_eq!(own_code, &["batch", "update-last", "redis-lock"]);
     let locks = StrategyKind::iter().filter(|it| it.has_lock() && *it != StrategyKind::NoLock);
-    assert_eq!(
-        BTreeSet::from_iter(panels[1].clone()),
-        locks.map(|it| it.to_string()).collect()
-    );
+    let mut expected = BTreeSet::from_iter(locks.map(|it| format!("{it} + fence")));
+    expected.extend(["db-conditional-update", "redis-lua"].map(String::from));
+    for panel in [batched, unbatched] {
+        assert_eq!(BTreeSet::from_iter(panel.clone()), expected);
+    }
 }
 
 #[test]
@@ -160,7 +164,7 @@ fn the_terminal_groups_the_readers_code_apart_from_the_service() {
         "update-last",
         "redis-lock",
         "In flashlock's service:",
-        "redis-set-nx",
+        "redis-set-nx + fence",
     ];
     assert_eq!(labels[..expected.len()], expected);
 
@@ -168,7 +172,7 @@ fn the_terminal_groups_the_readers_code_apart_from_the_service() {
         let row = labels.iter().position(|label| label == name).unwrap();
         table.rows[row].last().unwrap().render(Language::En)
     };
-    assert_eq!(safety("redis-set-nx"), "! safe only if fenced");
+    assert_eq!(safety("redis-set-nx + fence"), "! safe only if fenced");
     assert_eq!(safety("db-conditional-update"), "✓ safe");
 }
 
