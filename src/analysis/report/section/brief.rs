@@ -79,18 +79,14 @@ pub(super) fn notes(run: &Run, table: &Table) -> Vec<Text> {
     notes
 }
 
-/// Names the leases of the rows that were killed, from the shortest. Only a lease that one row has names its row.
+/// Names the leases of the rows that were killed, from the shortest.
 fn leases(run: &Run) -> Option<Text> {
     let killed = run.rows_with(Workload::Crash);
     let mut leases = Vec::from_iter(killed.filter_map(|row| Some((row.lease_s()?, row))));
     leases.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let parts = leases.chunk_by(|a, b| a.0 == b.0).map(|rows| match rows {
-        [(seconds, row)] => text!(
-            "brief-lease-of",
-            seconds = *seconds,
-            row = row.design_label()
-        ),
-        _ => text!("brief-lease-of-others", seconds = rows[0].0),
+    let parts = leases.chunk_by(|a, b| a.0 == b.0).map(|same| {
+        let rows = Text::abbreviated(same.iter().map(|(_, row)| row.design_label()), 1);
+        text!("brief-lease-of", seconds = same[0].0, row = rows)
     });
     (!leases.is_empty()).then(|| text!("brief-leases", leases = Text::list(parts)))
 }
