@@ -34,6 +34,8 @@ pub enum Action {
     },
     /// The lease ends, by the holder's clock, before the holder has released the lock.
     LeaseExpiry,
+    /// The victim releases its lock during the fault, as when its request fails.
+    Release,
     FaultStart,
     FaultEnd,
     /// Inferred from the last write before the fault, because journals do not record reads.
@@ -67,6 +69,7 @@ impl Action {
                 text!("timeline-acquire-token", token = token_rank(token, steps))
             }
             Self::LeaseExpiry => text!("timeline-expiry"),
+            Self::Release => text!("timeline-release"),
             Self::FaultStart => text!("timeline-fault-start"),
             Self::FaultEnd => text!("timeline-fault-end"),
             Self::Read { stock } => text!("timeline-read", stock = stock),

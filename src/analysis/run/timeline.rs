@@ -91,6 +91,13 @@ impl Builder<'_> {
                     self.add(expiry_ns, process, Action::LeaseExpiry);
                 }
             }
+            // Without this step, the victim would appear to hold its lock until the end of the fault.
+            if matches!(lock.step, journal::Step::Released)
+                && process == Process::Victim
+                && self.fault_ns.contains(at)
+            {
+                self.add(*at, process, Action::Release);
+            }
         }
     }
 
@@ -229,6 +236,40 @@ mod tests {
 
     fn write(at: u64, was: i64, buyers: &str) -> Value {
         json!([at, "database", {"write": {"was": was, "became": was - 1, "moved": -1, "fence": [0, 0], "buyers": buyers}}])
+    }
+
+    #[test]
+    fn a_release_during_the_fault_precedes_the_next_grant() {
+        let lock = |at: u64, by: &str, step: Value| json!([at, by, {"lock": {"name": "n", "owner": by, "step": step}}]);
+        let granted = || json!({"granted": {"token": null, "valid_until": 1000}});
+        let cell = json!({"name": "db_restart.etcd.none.write", "breaks": [], "recovery_ms_max": 1, "why": ""});
+        let events = json!([
+            [0, "stage", {"cell": cell}],
+            lock(1, "rival", json!("asked")),
+            lock(5, "victim", granted()),
+            [10, "stage", "struck"],
+            lock(20, "victim", json!("released")),
+            lock(30, "rival", granted()),
+            lock(40, "rival", json!("released")),
+            [70, "stage", "healed"],
+            [80, "buyers", {"phase": "selling"}],
+        ]);
+        let events: Vec<Event> = serde_json::from_value(events).unwrap();
+
+        let steps = reconstruct(&History::new(&Trial::default(), &events))
+            .unwrap()
+            .steps;
+        let acquire = Action::Acquire { token: None };
+        assert_eq!(
+            Vec::from_iter(steps.iter().map(|step| step.action)),
+            [
+                acquire,
+                Action::FaultStart,
+                Action::Release,
+                acquire,
+                Action::FaultEnd
+            ]
+        );
     }
 
     #[test]

@@ -79,8 +79,8 @@ fn lane_x(process: Process) -> f64 {
     }
 }
 
-/// Returns the last row of the lease that begins in row `start`: its expiry, or its holder's last
-/// step before acquiring the lock again.
+/// Returns the last row of the lease that begins in row `start`: its expiry or release, or its
+/// holder's last step before acquiring the lock again.
 fn lease_end(steps: &[Step], start: usize) -> usize {
     let mut end = start;
     for (row, step) in steps.iter().enumerate().skip(start + 1) {
@@ -89,7 +89,7 @@ fn lease_end(steps: &[Step], start: usize) -> usize {
         }
         match step.action {
             Action::Acquire { .. } => break,
-            Action::LeaseExpiry => return row,
+            Action::LeaseExpiry | Action::Release => return row,
             _ => end = row,
         }
     }

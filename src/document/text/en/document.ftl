@@ -44,6 +44,7 @@ timeline-victim = Process A (interrupted)
 timeline-rival = Process B
 timeline-acquire = Locks
 timeline-acquire-token = Locks, token #{ $token }
+timeline-release = Releases the lock
 timeline-expiry = Lease expires
 timeline-fault-start = Fault begins
 timeline-fault-end = Fault ends

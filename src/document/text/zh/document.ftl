@@ -44,6 +44,7 @@ timeline-victim = 进程 A（被打断）
 timeline-rival = 进程 B
 timeline-acquire = 加锁
 timeline-acquire-token = 加锁，令牌 #{ $token }
+timeline-release = 释放锁
 timeline-expiry = 租约过期
 timeline-fault-start = 故障开始
 timeline-fault-end = 故障结束
