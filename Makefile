@@ -133,7 +133,7 @@ results-replicated: release
 	$(call publish,replicated,$(REPLICATED_RUN),compare --replicated)
 
 # Most readers of `advise` have this deployment, so it measures every design that could hold their sale.
-CANDIDATES := update-first,update-last,read-first,batch,buckets,read-buckets,flag-buckets,lua-gate,lua-buckets
+CANDIDATES := update-first,update-last,read-first,batch,buckets,unit-rows,read-buckets,flag-buckets,lua-gate,lua-buckets
 REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATES)
 results-replicated-mysql: mysql release
 	$(call publish,replicated-mysql,$(REPLICATED_MYSQL_RUN),compare $(REPLICATED_MYSQL_OPTIONS))

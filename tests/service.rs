@@ -57,4 +57,5 @@ mod spring_shop;
 mod stall;
 mod tls;
 mod topology;
+mod unit_rows;
 mod upgrade;

@@ -14,11 +14,12 @@ use super::load::Load;
 use super::sale::CURRENT;
 use super::{Outcome, Row, java_spike, median};
 
-const DESIGNS: [&str; 11] = [
+const DESIGNS: [&str; 12] = [
     "update-first",
     "update-last",
     "for-update",
     "buckets",
+    "unit-rows",
     "redis-lock",
     "lua",
     "read-first",

@@ -133,8 +133,8 @@ pub struct Arguments {
     #[command(flatten)]
     conditions: RunConditions,
     /// Designs to measure as ordinary transactions, which send one statement per round trip. A
-    /// deduction can follow a front, as in flag-buckets (default: update-last, redis-lock and batch
-    /// in the quick profile, 4 designs with --replicated, and 13 in the other profiles, unless
+    /// deduction can follow a front, as in flag-buckets (default: update-last, unit-rows, redis-lock
+    /// and batch in the quick profile, 6 designs with --replicated, and 14 in the other profiles, unless
     /// --strategies, --rate or --lock is given)
     #[arg(long, value_name = "DESIGNS", value_delimiter = ',', value_parser = design_names())]
     ordinary: Vec<String>,

@@ -15,6 +15,7 @@ mod library;
 mod pause;
 mod pool;
 mod transaction;
+mod unit_rows;
 
 use std::sync::Arc;
 

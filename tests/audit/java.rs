@@ -8,12 +8,13 @@ use crate::docs::url_parameters;
 
 pub const RECIPES_SHOP: &str = "examples/shops/recipes";
 
-pub const DESIGNS: [&str; 14] = [
+pub const DESIGNS: [&str; 15] = [
     "update-first",
     "update-last",
     "for-update",
     "version",
     "buckets",
+    "unit-rows",
     "redis-lock",
     "lua",
     "read-first",

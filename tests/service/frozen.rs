@@ -181,7 +181,7 @@ async fn assert_the_java_shop_resumes(kind: &'static ServerKind) {
 
     // An order that had outlived its lock wait timeout would have taken no unit.
     let units = "SELECT CAST((SELECT SUM(stock) FROM products) + (SELECT SUM(stock) FROM buckets)
-        + (SELECT COUNT(*) FROM orders WHERE live = 1) AS SIGNED)";
+        + (SELECT COUNT(*) FROM units) + (SELECT COUNT(*) FROM orders WHERE live = 1) AS SIGNED)";
     assert_eq!(
         database.numbers(units).await,
         [(STOCK * designs.len()) as i64]
@@ -193,7 +193,7 @@ mod alone {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn every_deduction_of_the_twin_sells_again_after_a_process_freezes() {
-        // These fill the pool, so the batch runs afterwards.
+        // These fill the pool, so the other two run afterwards.
         let unbatched = [
             Design::new(Front::None, Deduction::UpdateFirst),
             Design::new(Front::Lua, Deduction::UpdateLast),
@@ -202,7 +202,7 @@ mod alone {
             Design::new(Front::Flag, Deduction::Buckets),
             Design::REDIS_LOCK,
         ];
-        for designs in [&unbatched[..], &[Design::BATCH]] {
+        for designs in [&unbatched[..], &[Design::UNIT_ROWS, Design::BATCH]] {
             join_all([&POSTGRES, &MARIADB].map(|kind| assert_the_twin_resumes(kind, designs)))
                 .await;
         }

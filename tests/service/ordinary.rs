@@ -43,10 +43,17 @@ async fn every_front_replays_a_winner_and_sells_a_returned_unit() {
         Design::new(Front::Read, Deduction::Buckets),
         Design::new(Front::Flag, Deduction::Buckets),
         Design::new(Front::Lua, Deduction::Buckets),
+        Design::UNIT_ROWS,
+        Design::new(Front::Read, Deduction::UnitRows),
+        Design::new(Front::Flag, Deduction::UnitRows),
     ] {
         let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design.id_byte());
         let activity = shop
-            .create("db-buckets", &[("tea", 1)], json!({"id": id}))
+            .create(
+                &design.strategy().to_string(),
+                &[("tea", 1)],
+                json!({"id": id}),
+            )
             .await;
         let buy = async |process, user| shop.buy(process, &activity, user, "1", "tea").await;
         let order = buy(0, "ann").await.id();

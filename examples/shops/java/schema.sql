@@ -4,7 +4,7 @@
 CREATE TABLE products (
     id      BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
     stock   INT    NOT NULL CHECK (stock >= 0), -- 0 if the stock is in `buckets` or only in Redis
-    version BIGINT NOT NULL DEFAULT 0           -- only for the `version` deduction
+    version BIGINT NOT NULL DEFAULT 0           -- only for the deductions `version` and `unit-rows`
 ) ENGINE = InnoDB;
 
 -- Only for the `buckets` deduction.
@@ -13,6 +13,13 @@ CREATE TABLE buckets (
     bucket     INT    NOT NULL,
     stock      INT    NOT NULL CHECK (stock >= 0),
     PRIMARY KEY (product_id, bucket)
+) ENGINE = InnoDB;
+
+-- Only for the `unit-rows` deduction, whose `products.stock` counts the units that have no row yet.
+CREATE TABLE units (
+    product_id BIGINT NOT NULL,
+    unit       BIGINT NOT NULL,
+    PRIMARY KEY (product_id, unit)
 ) ENGINE = InnoDB;
 
 CREATE TABLE orders (

@@ -1,7 +1,6 @@
 //! Tells a rate that is a configuration's limit from one that more clients could raise.
 
 use flashlock_document::Value;
-use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::Workload;
 use flashlock_trial::metrics::SATURATION_GAIN_MIN;
 
@@ -53,7 +52,7 @@ impl Row {
     /// Returns whether orders pass one row or lock one at a time while others wait, so that more
     /// clients could not raise the rate.
     pub(crate) fn is_serial(&self) -> bool {
-        let is_spread = self.strategy() == StrategyKind::DbBuckets
+        let is_spread = self.trial.has_several_stock_rows()
             || self.trial.load.skus > 1
             || self.trial.trusts_redis();
         let clients_min = if self.slices > 0 {

@@ -20,8 +20,12 @@ const QUICK_STRATEGIES: [StrategyKind; 7] = [
     StrategyKind::DbUniqueInsert,
 ];
 /// The ordinary transactions of the quick profile.
-pub(crate) const QUICK_DESIGNS: [Design; 3] =
-    [Design::UPDATE_LAST, Design::REDIS_LOCK, Design::BATCH];
+pub(crate) const QUICK_DESIGNS: [Design; 4] = [
+    Design::UPDATE_LAST,
+    Design::UNIT_ROWS,
+    Design::REDIS_LOCK,
+    Design::BATCH,
+];
 /// The designs without a lock that accompany the libraries, unless `--ordinary` names others.
 const RIVALS: [Design; 2] = [Design::UPDATE_LAST, Design::BATCH];
 /// The most blocks of a quick run, which only its fast configurations get.
@@ -88,7 +92,9 @@ fn default_ordinary(plan: &Plan) -> Vec<Design> {
     }
     match plan.profile {
         Profile::Quick if plan.conditions.replicated => Design::defaults()
-            .filter(|design| design.is_recipe() && !design.needs_redis())
+            .filter(|design| {
+                QUICK_DESIGNS.contains(design) || (design.is_recipe() && !design.needs_redis())
+            })
             .collect(),
         Profile::Quick => QUICK_DESIGNS.to_vec(),
         Profile::Standard | Profile::Thorough => Design::defaults().collect(),
@@ -159,18 +165,18 @@ mod tests {
     fn ordinary_transactions_run_unless_the_options_narrow_the_run() {
         let names: Vec<_> = Design::all().map(|it| it.to_string()).collect();
         for (arguments, count) in [
-            ("", 3),
-            ("--database mysql --vary skus=1,4", 3),
-            ("--profile standard", 13),
+            ("", 4),
+            ("--database mysql --vary skus=1,4", 4),
+            ("--profile standard", 14),
             ("--strategies etcd", 0),
             (
                 &format!("--strategies etcd --ordinary {}", names.join(",")),
-                26,
+                30,
             ),
             ("--ordinary none", 0),
-            ("--replicated", 4),
+            ("--replicated", 6),
             ("--replicated --ordinary update-last", 1),
-            ("--replicated --profile standard", 13),
+            ("--replicated --profile standard", 14),
             ("--rate 100", 0),
             ("--database sqlite", 0),
             ("--target http://127.0.0.1:1", 0),

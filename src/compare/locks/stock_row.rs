@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use flashlock_lab::LabError;
-use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::final_state::driver_url;
 use flashlock_trial::record::Record;
 use flashlock_trial::services::sku_name;
@@ -14,16 +13,17 @@ use sqlx::{Any, AnyPool, AssertSqlSafe, Transaction};
 /// A fault must be injected within this time, because the update gives up after three seconds.
 pub(super) const BLOCK_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The row that has the stock of a trial's first SKU.
+/// The row or rows that have the stock of a trial's first SKU.
 pub(super) struct StockRow {
     locking_read: String,
 }
 
 impl StockRow {
     pub(super) fn of(record: &Record) -> Self {
-        let table = match record.trial.strategy() {
-            StrategyKind::DbBuckets => "stock_bucket",
-            _ => "activity_sku",
+        let table = if record.trial.has_several_stock_rows() {
+            "stock_bucket"
+        } else {
+            "activity_sku"
         };
         let activity = record.activity;
         let sku = sku_name(0);

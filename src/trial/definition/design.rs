@@ -50,6 +50,8 @@ pub enum Deduction {
     Batch,
     /// [`Self::UpdateFirst`] on one of several rows.
     Buckets,
+    /// Deletes the row of any unit that no other buyer has locked, before the inserts.
+    UnitRows,
     /// A read and [`Self::UpdateFirst`], under a Redis lock.
     RedisLock,
     /// The front has deducted the unit in Redis, so the database only inserts the order.
@@ -90,6 +92,7 @@ pub struct DeductionFacts {
 impl Design {
     pub const UPDATE_LAST: Self = Self::new(Front::None, Deduction::UpdateLast);
     pub const REDIS_LOCK: Self = Self::new(Front::None, Deduction::RedisLock);
+    pub const UNIT_ROWS: Self = Self::new(Front::None, Deduction::UnitRows);
     pub const BATCH: Self = Self::new(Front::SharedRead, Deduction::Batch);
 
     /// The designs that are not named `FRONT-DEDUCTION`, apart from [`Self::BATCH`].
@@ -131,7 +134,8 @@ impl Design {
 
     /// Returns whether this is a candidate with one conditional update on one row, like the guide's recipes.
     pub fn is_recipe(self) -> bool {
-        self.strategy() == DbConditionalUpdate && Self::candidates().any(|it| it == self)
+        self.deduction.facts().ranks_as == DbConditionalUpdate
+            && Self::candidates().any(|it| it == self)
     }
 
     /// Returns the strategy of its activity, which only lays out the stock and handles cancellations.
@@ -166,6 +170,7 @@ impl Design {
             Deduction::UpdateFirst
             | Deduction::ForUpdate
             | Deduction::Version
+            | Deduction::UnitRows
             | Deduction::RedisLock => self.front == Front::None,
         }
     }
@@ -239,6 +244,7 @@ impl Deduction {
             Self::Version     => ("Designs.version",     DbVersion,           DbVersion,           Whole,  false, false),
             Self::Batch       => ("Batches.buy",         DbConditionalUpdate, DbConditionalUpdate, Batch,  true,  true),
             Self::Buckets     => ("Designs.buckets",     DbBuckets,           DbBuckets,           Spread, false, true),
+            Self::UnitRows    => ("UnitRows.buy",        DbConditionalUpdate, DbBuckets,           Spread, false, true),
             Self::RedisLock   => ("Designs.redisLock",   DbConditionalUpdate, RedisSetNx,          Whole,  false, false),
             Self::InsertOnly  => ("Designs.lua",         DbConditionalUpdate, DbConditionalUpdate, Spread, true,  false),
         };

@@ -223,6 +223,11 @@ impl Trial {
         self.deduction() == Some(Deduction::InsertOnly)
     }
 
+    /// Returns whether orders of one SKU can lock different rows.
+    pub fn has_several_stock_rows(&self) -> bool {
+        self.strategy() == StrategyKind::DbBuckets || self.deduction() == Some(Deduction::UnitRows)
+    }
+
     pub fn complexity(&self) -> Complexity {
         Complexity {
             nodes: match self.server() {

@@ -18,8 +18,8 @@ const TAKE_UNIT: &str = "UPDATE activity_sku SET available = available - 1, vers
     WHERE activity_id = ? AND sku = ? AND available > 0";
 const READ_STOCK: &str =
     "SELECT available, version FROM activity_sku WHERE activity_id = ? AND sku = ?";
-/// How long a buyer waits for the Redis lock, or retries after version conflicts.
-const CONTENTION_WAIT: Duration = Duration::from_secs(10);
+/// How long a buyer waits for the Redis lock, or repeats its transaction.
+pub(super) const CONTENTION_WAIT: Duration = Duration::from_secs(10);
 /// The lease of the Redis lock, which a watchdog renews.
 pub const REDIS_LOCK_LEASE: Duration = Duration::from_secs(3);
 
@@ -32,6 +32,7 @@ impl Purchase<'_> {
             Deduction::Version => self.version().await,
             Deduction::Batch => self.shop.batches.buy(self.activity, self.order).await,
             Deduction::Buckets => self.buckets().await,
+            Deduction::UnitRows => self.unit_rows().await,
             Deduction::RedisLock => self.redis_lock().await,
             Deduction::InsertOnly => self.insert_and_commit(self.begin().await?).await,
         }
@@ -162,7 +163,7 @@ impl Purchase<'_> {
         tx.insert_order_and_event().await
     }
 
-    async fn insert_and_commit(&self, mut tx: Transaction<'_>) -> Booked {
+    pub(super) async fn insert_and_commit(&self, mut tx: Transaction<'_>) -> Booked {
         let outcome = self.insert(&mut tx).await?;
         tx.finish(outcome).await
     }

@@ -3,17 +3,20 @@
 mod batch;
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use flashlock_service::domain::activity::Activity;
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{NewOrder, Order, OrderState};
-use flashlock_service::store::{Dialect, EventRow, Statement, text};
+use flashlock_service::store::{Dialect, EventRow, Literal, Statement, text};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use sqlx::{AnyConnection, Row};
+use sqlx::{AnyConnection, AssertSqlSafe, Row};
 use tokio::sync::SemaphorePermit;
 
 use super::pool::{Pool, in_time};
+use crate::definition::Deduction;
+use crate::services::design_of;
 
 const ORDER_COLUMNS: &str =
     "(id, activity_id, user_id, live_key, state, cart, created_at, pay_deadline, due_at)";
@@ -23,6 +26,10 @@ const EVENT_COLUMNS: &str = "(id, order_id, payload, next_at)";
 const JOIN_LIVE_ORDER: &str = "JOIN LATERAL (SELECT id, activity_id, live_key FROM orders \
     WHERE (activity_id, live_key) >= (p.activity_id, buyer) ORDER BY activity_id, live_key LIMIT 1) o \
     ON (o.activity_id, o.live_key) = (p.activity_id, buyer)";
+
+/// Is 1 if a unit of the `activity_sku` row `s` has a row of its own, and otherwise 0.
+pub(super) const HAS_UNIT_ROWS: &str = "CASE WHEN EXISTS (SELECT 1 FROM stock_bucket b \
+    WHERE b.activity_id = s.activity_id AND b.sku = s.sku) THEN 1 ELSE 0 END";
 
 /// Returns the query for the id of a live order. Its parameters are the activity and the user.
 fn order_query(dialect: Dialect) -> String {
@@ -167,12 +174,25 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns a query whose column `units` is zero if the SKU is sold out.
-    fn stock_query(&self) -> &'static str {
-        if self.activity.buckets.is_some() {
-            "SELECT MAX(available) AS units FROM stock_bucket WHERE activity_id = ? AND sku = ?"
-        } else {
-            "SELECT available AS units FROM activity_sku WHERE activity_id = ? AND sku = ?"
-        }
+    fn stock_query(&self) -> String {
+        let (units, table) = match design_of(self.activity.id).map(|it| it.deduction) {
+            Some(Deduction::Buckets) => ("MAX(available)".to_string(), "stock_bucket"),
+            Some(Deduction::UnitRows) => (format!("available + {HAS_UNIT_ROWS}"), "activity_sku"),
+            _ => ("available".to_string(), "activity_sku"),
+        };
+        format!("SELECT {units} AS units FROM {table} s WHERE activity_id = ? AND sku = ?")
+    }
+
+    /// Inserts a row for each of the numbered `units`, in one statement.
+    pub(super) async fn insert_unit_rows(&mut self, units: Range<i64>) -> Result<(), Refusal> {
+        let activity = self.activity.id;
+        let sku = self.literal(self.order.lines[0].sku.as_ref());
+        let rows = list(units.map(|unit| format!("('{activity}', {sku}, {unit}, 1, 0)")));
+        self.execute(format!(
+            "INSERT INTO stock_bucket (activity_id, sku, bucket, available, sells_until) VALUES {rows}"
+        ))
+        .await?;
+        Ok(())
     }
 
     /// Returns `order` as it is inserted now.
@@ -262,6 +282,25 @@ impl<'a> Transaction<'a> {
             .bind(self.activity.id.to_string())
             .bind(self.order.lines[0].sku.to_string())
     }
+
+    fn literal(&self, text: &str) -> String {
+        match self.pool.dialect {
+            Dialect::Postgres => format!("E'{}'", text.replace('\\', r"\\").replace('\'', "''")),
+            _ => Literal(text).to_string(),
+        }
+    }
+
+    /// Returns the number of changed rows.
+    async fn execute(&mut self, sql: String) -> sqlx::Result<u64> {
+        let statement = sqlx::raw_sql(AssertSqlSafe(sql));
+        Ok(in_time(statement.execute(&mut self.connection))
+            .await?
+            .rows_affected())
+    }
+}
+
+fn list(items: impl Iterator<Item = String>) -> String {
+    items.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -269,7 +308,6 @@ mod tests {
     use flashlock_lab::Lab;
     use flashlock_lab::server::postgres::POSTGRES;
     use flashlock_service::store::{Connector, Store};
-    use sqlx::AssertSqlSafe;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Finished, ON_DISK, finish, flashlock, report_json};
 
-const ALL: &str = "update-first,update-last,for-update,version,buckets,redis-lock,lua,read-first,lua-gate,\
+const ALL: &str = "update-first,update-last,for-update,version,buckets,unit-rows,redis-lock,lua,read-first,lua-gate,\
     read-buckets,flag-buckets,lua-buckets,flag-update-last,read-version,lua-for-update,batch";
 
 pub(super) fn compare(options: &str, out: &Path) -> String {
@@ -156,6 +156,7 @@ fn a_readers_own_sale_runs_with_ordinary_transactions() {
         "flag-buckets",
         "lua-buckets",
         "read-buckets",
+        "unit-rows",
     ];
     assert_eq!(
         names,

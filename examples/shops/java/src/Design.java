@@ -8,8 +8,10 @@ record Design(Front front, Deduction deduction) {
     /** Each has a method in {@link Fronts}. */
     enum Front { NONE, READ, FLAG, LUA }
 
-    /** Each has a method in {@link Designs}, or else is {@link Batches}. The last three have no choice of front. */
-    enum Deduction { UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, REDIS_LOCK, LUA, ONE_REQUEST, BATCH }
+    /** Each has a method in {@link Designs}, or a class of its own. The last three have no choice of front. */
+    enum Deduction {
+        UPDATE_FIRST, UPDATE_LAST, FOR_UPDATE, VERSION, BUCKETS, UNIT_ROWS, REDIS_LOCK, LUA, ONE_REQUEST, BATCH
+    }
 
     /** Parses DEDUCTION, FRONT-DEDUCTION, or a design's own name. */
     static Design parse(String name) {
@@ -52,11 +54,14 @@ record Design(Front front, Deduction deduction) {
         return deduction == Deduction.ONE_REQUEST;
     }
 
-    /** Returns the query for a product's stock in the database. It finds no row for an unknown product. */
+    /** Returns a query whose result is 0 if a product is sold out. It finds no row for an unknown product. */
     String stockQuery() {
-        return hasBuckets()
-                ? "SELECT SUM(stock) AS stock FROM buckets WHERE product_id = ? GROUP BY product_id"
-                : "SELECT stock FROM products WHERE id = ?";
+        return switch (deduction) {
+            case BUCKETS -> "SELECT SUM(stock) AS stock FROM buckets WHERE product_id = ? GROUP BY product_id";
+            case UNIT_ROWS -> "SELECT stock + EXISTS (SELECT 1 FROM units WHERE product_id = p.id) AS stock"
+                    + " FROM products p WHERE id = ?";
+            default -> "SELECT stock FROM products WHERE id = ?";
+        };
     }
 
     private static String nameOf(Enum<?> part) {

@@ -14,9 +14,9 @@ import org.slf4j.LoggerFactory;
  */
 final class Designs {
     static final int BUCKETS = 16;
+    static final long WAIT_S = 10;
 
     private static final Logger LOG = LoggerFactory.getLogger(Designs.class);
-    private static final long WAIT_S = 10;
     private static final String TAKE_UNIT = "UPDATE products SET stock = stock - 1 WHERE id = ? AND stock > 0";
 
     private final Database db;
@@ -166,7 +166,7 @@ final class Designs {
         return Math.floorMod(order.user(), BUCKETS);
     }
 
-    private static void insertOrderAndEvent(Database.Transaction tx, Order order) throws SQLException {
+    static void insertOrderAndEvent(Database.Transaction tx, Order order) throws SQLException {
         tx.update("INSERT INTO orders (id, product_id, user_id) VALUES (?, ?, ?)",
                 order.id(), order.product(), order.user());
         tx.update("INSERT INTO outbox (order_id, event) VALUES (?, 'created')", order.id());

@@ -18,6 +18,7 @@ final class Shop {
     private final SoldOutFlags flags;
     private final Fronts fronts;
     private final Designs designs;
+    private final UnitRows unitRows;
     private final Batches batches;
 
     /** {@code redis} is null if the design does not need it. */
@@ -28,6 +29,7 @@ final class Shop {
         flags = new SoldOutFlags(db, design.stockQuery());
         fronts = new Fronts(db, design.stockQuery(), flags, redisStock);
         designs = new Designs(db, redis);
+        unitRows = new UnitRows(db);
         batches = new Batches(db);
     }
 
@@ -60,6 +62,7 @@ final class Shop {
             case FOR_UPDATE -> designs.forUpdate(order);
             case VERSION -> designs.version(order);
             case BUCKETS -> designs.buckets(order);
+            case UNIT_ROWS -> unitRows.buy(order);
             case REDIS_LOCK -> designs.redisLock(order);
             case LUA -> designs.lua(order);
             case ONE_REQUEST -> designs.oneRequest(order);
@@ -156,7 +159,8 @@ final class Shop {
         long inRedis = design.reservesInRedis() ? redisStock.left(product) : 0;
         try (var tx = db.begin()) {
             return tx.query(row -> new Books(left(inRedis, row.getLong(1)), row.getLong(2), row.getLong(3)), """
-                    SELECT p.stock + (SELECT COALESCE(SUM(stock), 0) FROM buckets WHERE product_id = p.id),
+                    SELECT p.stock + (SELECT COALESCE(SUM(stock), 0) FROM buckets WHERE product_id = p.id)
+                                   + (SELECT COUNT(*) FROM units WHERE product_id = p.id),
                            (SELECT COUNT(*) FROM orders WHERE product_id = p.id AND live = 1),
                            (SELECT COUNT(*) FROM payments JOIN orders o ON o.id = order_id WHERE o.product_id = p.id)
                     FROM products p WHERE p.id = ?""", product);

@@ -9,7 +9,6 @@ use flashlock_trial::metrics::ROUND_TRIP;
 use flashlock_trial::ordinary::{CONNECTIONS_MAX, EXTRA_STATEMENTS_TIME};
 
 use super::Candidate;
-use super::round_trips::BUSY_BUCKETS_MIN;
 use crate::run::{Condition, Rate, Rates};
 
 /// The round trips of an ordinary transaction with no extra statement. It holds a bucket for all but one.
@@ -320,12 +319,10 @@ impl Candidate<'_> {
         if hold_ms <= 0.0 {
             return;
         }
-        let is_spread = self
-            .row
-            .trial
-            .deduction()
-            .is_some_and(|it| it.facts().contention == Contention::Spread);
-        let rows = if is_spread { BUSY_BUCKETS_MIN } else { 1.0 };
+        let rows = match self.row.trial.design() {
+            Some(_) => self.busy_rows(),
+            None => 1.0,
+        };
         *orders = orders.map_ms(|ms| ms + hold_ms / rows);
         if !self.measured().is_serial() {
             *orders = Rate::at_least(orders.per_s);

@@ -7,7 +7,7 @@ use flashlock_trial::ordinary::{CONNECTIONS_MAX, THREADS};
 use super::Candidate;
 
 /// Orders that pick among 16 buckets at random collide, but keep at least this many of them busy.
-pub(super) const BUSY_BUCKETS_MIN: f64 = 6.0;
+const BUSY_BUCKETS_MIN: f64 = 6.0;
 /// The service runs this many batches of a sale concurrently.
 const BATCHES_PER_PROCESS: usize = 2;
 
@@ -26,7 +26,9 @@ impl Candidate<'_> {
         let (total, exclusive) = match (trial.deduction(), trial.strategy()) {
             (Some(Deduction::UpdateFirst | Deduction::Buckets), _) => (4.0, 3.0),
             (Some(Deduction::UpdateLast | Deduction::Batch), _) => (4.0, 1.0),
-            (Some(Deduction::ForUpdate | Deduction::Version), _) => (5.0, 4.0),
+            (Some(Deduction::ForUpdate | Deduction::Version | Deduction::UnitRows), _) => {
+                (5.0, 4.0)
+            }
             (Some(Deduction::RedisLock), _) => (8.0, 7.0),
             (Some(Deduction::InsertOnly), _) => (3.0, 0.0),
             (None, StrategyKind::DbConditionalUpdate | StrategyKind::DbBuckets) => (2.0, 0.0),
@@ -77,16 +79,23 @@ impl Candidate<'_> {
             ..=1 => (1.0, CONNECTIONS_MAX),
             size => (size as f64, BATCHES_PER_PROCESS),
         };
-        let rows = if trial.strategy() == StrategyKind::DbBuckets {
-            BUSY_BUCKETS_MIN
-        } else {
-            1.0
-        };
 
-        let by_row = (trips.exclusive + own_exclusive) / (batch * rows);
+        let by_row = (trips.exclusive + own_exclusive) / (batch * self.busy_rows());
         let by_concurrency =
             (trips.total / batch + own) / (per_process * self.processes_counted()) as f64;
         by_row.max(by_concurrency)
+    }
+
+    /// Returns how many orders of a product hold a stock row concurrently, while buyers queue.
+    pub(super) fn busy_rows(&self) -> f64 {
+        let trial = &self.row.trial;
+        if trial.deduction() == Some(Deduction::UnitRows) {
+            (CONNECTIONS_MAX * self.processes_counted()) as f64
+        } else if trial.has_several_stock_rows() {
+            BUSY_BUCKETS_MIN
+        } else {
+            1.0
+        }
     }
 
     /// Returns the time that each millisecond of delay adds to a refusal that needs no connection of its own.

@@ -68,6 +68,7 @@ fn ordinary_description(trial: &Trial) -> Option<Text> {
         Deduction::Version => text!("deduction-version"),
         Deduction::Batch => text!("deduction-batch"),
         Deduction::Buckets => text!("deduction-buckets"),
+        Deduction::UnitRows => text!("deduction-unit-rows"),
         Deduction::RedisLock => text!("deduction-redis-lock"),
         Deduction::InsertOnly => text!("deduction-insert-only"),
     };

@@ -201,6 +201,7 @@ deduction-for-update = locks the stock with SELECT FOR UPDATE
 deduction-version = updates the stock if its version is unchanged
 deduction-batch = share one transaction, with one conditional update at its end
 deduction-buckets = updates one of 16 stock rows
+deduction-unit-rows = deletes the row of any unit that nobody else has locked, found with SKIP LOCKED
 deduction-redis-lock = updates the stock under a Redis lock
 deduction-insert-only = only inserts the order, so the database never checks the stock
 ordinary-lua = The design "lua" deducts the stock in Redis alone. In redis-lua, lua-gate and lua-buckets, the database deducts it too, so they do not oversell if Redis loses data.

@@ -201,6 +201,7 @@ deduction-for-update = 用 SELECT FOR UPDATE 锁定库存
 deduction-version = 在版本号未变时扣减库存
 deduction-batch = 共用一个事务，并在其末尾按条件扣减一次库存
 deduction-buckets = 从 16 行库存中的一行扣减
+deduction-unit-rows = 用 SKIP LOCKED 找到一件未被锁定的商品，并删除它的那一行
 deduction-redis-lock = 在 Redis 锁内扣减库存
 deduction-insert-only = 只插入订单，数据库不检查库存
 ordinary-lua = 方案“lua”只在 Redis 中扣减库存。redis-lua、lua-gate 和 lua-buckets 还会在数据库中扣减，因此 Redis 丢失数据时不会超卖。

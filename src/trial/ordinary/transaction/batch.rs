@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use flashlock_service::domain::error::Refusal;
 use flashlock_service::domain::order::{NewOrder, Order};
-use flashlock_service::store::{Dialect, EventRow, Literal, text};
+use flashlock_service::store::{Dialect, EventRow, text};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Row};
 
-use super::{EVENT_COLUMNS, JOIN_LIVE_ORDER, ORDER_COLUMNS, Transaction, in_time};
+use super::{EVENT_COLUMNS, JOIN_LIVE_ORDER, ORDER_COLUMNS, Transaction, in_time, list};
 
 /// The state of a product and of a batch's buyers, at one moment.
 pub(crate) struct Snapshot {
@@ -115,23 +115,4 @@ impl Transaction<'_> {
         let sku = self.literal(self.order.lines[0].sku.as_ref());
         format!("p.activity_id = '{}' AND sku = {sku}", self.activity.id)
     }
-
-    fn literal(&self, text: &str) -> String {
-        match self.pool.dialect {
-            Dialect::Postgres => format!("E'{}'", text.replace('\\', r"\\").replace('\'', "''")),
-            _ => Literal(text).to_string(),
-        }
-    }
-
-    /// Returns the number of changed rows.
-    async fn execute(&mut self, sql: String) -> sqlx::Result<u64> {
-        let statement = sqlx::raw_sql(AssertSqlSafe(sql));
-        Ok(in_time(statement.execute(&mut self.connection))
-            .await?
-            .rows_affected())
-    }
-}
-
-fn list(items: impl Iterator<Item = String>) -> String {
-    items.collect::<Vec<_>>().join(", ")
 }
