@@ -13,7 +13,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, OwnedPermit, UnboundedReceiver, UnboundedSender};
+use tokio::time::sleep;
 
 use super::admission;
 use super::platform::Timer;
@@ -25,6 +27,9 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// A proxy has already accepted its client, which therefore cannot retry a refused connection.
 pub(super) const CONNECT_TRIES: u32 = 50;
 const CONNECT_DELAY: Duration = Duration::from_millis(20);
+/// The range of the intervals at which a proxy tries to reach a server that is down.
+const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(5);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_multi_thread()
@@ -63,8 +68,8 @@ impl Distance {
         tries: u32,
     ) -> io::Result<()> {
         let _context = RUNTIME.as_ref().map_err(io::Error::other)?.enter();
-        let listener = std::net::TcpListener::bind((at, server.port()))?;
-        listener.set_nonblocking(true)?;
+        let address = SocketAddrV4::new(at, server.port());
+        let listener = listen(address)?;
 
         let (queue, chunks) = mpsc::unbounded_channel();
         let link = Link {
@@ -74,9 +79,15 @@ impl Distance {
             queue,
         };
         tokio::spawn(deliver(chunks, Timer::new()?));
-        tokio::spawn(link.accept(TcpListener::from_std(listener)?));
+        tokio::spawn(link.serve(address, listener));
         Ok(())
     }
+}
+
+fn listen(address: SocketAddrV4) -> io::Result<TcpListener> {
+    let listener = std::net::TcpListener::bind(address)?;
+    listener.set_nonblocking(true)?;
+    TcpListener::from_std(listener)
 }
 
 /// The path to one server, which all its connections share.
@@ -97,17 +108,46 @@ struct Chunk {
 }
 
 impl Link {
-    async fn accept(self, listener: TcpListener) {
+    /// Refuses connections while the server does. If they were accepted and then closed, some clients would
+    /// reconnect without any backoff, and slow down everything else.
+    async fn serve(self, address: SocketAddrV4, mut listener: TcpListener) -> io::Result<()> {
         loop {
-            match admission::accept(&listener).await {
-                Ok((client, _)) => drop(tokio::spawn(self.clone().connect(client))),
-                Err(_out_of_files) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
+            self.accept_until_refused(listener).await;
+            let since = Instant::now();
+            while TcpStream::connect(self.server).await.is_err() {
+                sleep((since.elapsed() / 50).clamp(PROBE_INTERVAL_MIN, PROBE_INTERVAL_MAX)).await;
             }
+            listener = listen(address)?;
         }
     }
 
-    async fn connect(self, mut client: TcpStream) -> io::Result<()> {
-        let mut server = connect(self.server, self.tries).await?;
+    async fn accept_until_refused(&self, listener: TcpListener) {
+        let refused = Arc::new(Notify::new());
+        let accepting = async {
+            loop {
+                match admission::accept(&listener).await {
+                    Ok((client, _)) => drop(tokio::spawn(
+                        self.clone().connect(client, Arc::clone(&refused)),
+                    )),
+                    Err(_out_of_files) => sleep(ACCEPT_RETRY_DELAY).await,
+                }
+            }
+        };
+        tokio::select! {
+            () = accepting => {}
+            () = refused.notified() => {}
+        }
+    }
+
+    async fn connect(self, mut client: TcpStream, refused: Arc<Notify>) -> io::Result<()> {
+        let mut server = connect(self.server, self.tries)
+            .await
+            .inspect_err(|error| {
+                // A proxy with several tries is for clients that connect before their server listens.
+                if error.kind() == io::ErrorKind::ConnectionRefused && self.tries == 1 {
+                    refused.notify_one();
+                }
+            })?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
 
@@ -156,7 +196,7 @@ pub(super) async fn connect(server: SocketAddrV4, tries: u32) -> io::Result<TcpS
         if let Ok(connection) = TcpStream::connect(server).await {
             return Ok(connection);
         }
-        tokio::time::sleep(CONNECT_DELAY).await;
+        sleep(CONNECT_DELAY).await;
     }
     TcpStream::connect(server).await
 }
@@ -209,5 +249,28 @@ mod tests {
         let mut echo = Vec::new();
         client.read_to_end(&mut echo).unwrap();
         assert!(echo == request);
+    }
+
+    #[test]
+    fn connections_are_refused_while_the_server_is_down() {
+        let at = Ipv4Addr::new(127, 0, 7, 3);
+        let server = Ipv4Addr::new(127, 0, 7, 4);
+        let port = TcpListener::bind((server, 0))
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
+        Distance::default().lead(at, server, port).unwrap();
+        let await_listening = |is_expected| {
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while TcpStream::connect((at, port)).is_ok() != is_expected {
+                assert!(Instant::now() < deadline, "listening is not {is_expected}");
+                thread::sleep(PROBE_INTERVAL_MIN);
+            }
+        };
+
+        await_listening(false);
+        let _restarted = TcpListener::bind((server, port)).unwrap();
+        await_listening(true);
     }
 }
