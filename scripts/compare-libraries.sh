@@ -5,7 +5,7 @@
 #   scripts/compare-libraries.sh --install [OPTION...]   only install the servers and compilers for that run
 #
 # The options are those of `flashlock compare`. LOCKS selects rows by label, as in LOCKS="redisson curator".
-# Without it, the published rows run, two of which need --replicated.
+# Without it, the published rows run, five of which need --replicated.
 #
 # The adapters are built in target/peers, below the current directory. A library that cannot be built costs
 # only its row, whose command then prints the reason.
@@ -39,10 +39,13 @@ flashlock-database    $sql_backend cargo
 ROWS
 }
 
-# These have a setting that matters only when a node fails.
+# Each has the smallest change with which its library recovers from the failure of a node.
 failover_rows() {
     cat <<ROWS
+redisson-retries      redis        maven  redisson      retries
 spring-redis-readfrom redis        maven  spring-redis  read-from
+redsync-read-timeout  redis        go     redsync       read-timeout
+redsync-5-fail-fast   redlock      go     redsync       fail-fast
 etcd-go-keepalive     etcd         go     etcd-go       keepalive
 ROWS
 }

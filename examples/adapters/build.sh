@@ -48,8 +48,9 @@ build_java() {
 build_go() {
   rm -rf "$dir"
   cp -r "$here/go" "$dir"
-  # These releases predate go-redis 9.
+  # These releases predate go-redis 9, and WithFailFast.
   [[ $1-$version != redsync-4.[0-7].* ]] || rm "$dir/redsync/goredis.go"
+  [[ $1-$version != redsync-4.[0-9].* ]] || rm "$dir/redsync/failfast.go"
   [ -z "$version" ] || go -C "$dir" get "$2@v$version" "./$1" || exit 3
   go -C "$dir" build -buildvcs=false -o "${dir%.d}" "./$1"
   go -C "$dir" build -buildvcs=false -o "${dir%.d}.reproduce" "./reproductions/$1"

@@ -1,12 +1,13 @@
-"""redis-py's `Lock`. Run it with `--backend redis` or `redis-sentinel`."""
+"""redis-py's `Lock`. Run it with `--backend redis`, `redis-sentinel` or `redis-cluster`."""
 
 import redis
-from protocol import Acquire, Attempt, Hold, serve
-from redis_clients import connect
+from protocol import Acquire, Attempt, Hold, read_hello, serve
+from redis_clients import connect, connect_to_cluster
 
 
 def start(servers: list[str], lease_s: float) -> Acquire:
-    client = connect(servers)[0]
+    is_cluster = read_hello()["backend"] == "redis-cluster"
+    client = connect_to_cluster(servers) if is_cluster else connect(servers)[0]
 
     def acquire(attempt: Attempt) -> Hold | None:
         # The documentation requires the last setting if another thread releases the lock.
@@ -26,5 +27,5 @@ if __name__ == "__main__":
         settings="Lock with timeout = lease and thread_local = False",
         default_settings="Defaults, with a timeout, without which the lock never expires: "
         "a waiter polls every 100 ms; the lease is not renewed",
-        capabilities={"is_held": True, "extend": True, "try_once": True},
+        capabilities={"is_held": True, "extend": True, "try_once": True, "redis_cluster": True},
     )

@@ -32,7 +32,7 @@ const operations = {
       name: "node-redlock",
       version: versionOf("redlock"),
       settings: `using() with duration = lease, on ioredis ${versionOf("ioredis")}`,
-      capabilities: { renewal: true, loss_notification: true, is_held: true, try_once: true },
+      capabilities: { renewal: true, loss_notification: true, is_held: true, try_once: true, redis_cluster: true },
     };
   },
   acquire: ({ id, name, wait_ms }) =>

@@ -88,6 +88,9 @@ pub struct Plan {
     /// Whether the run leaves out the refusals and the real sales. See [`Self::has_map`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub omits_map: bool,
+    /// Whether the libraries' sentinels have their default timeouts. Before version 0.8, they had shorter ones.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_sentinels: bool,
     /// The arrival rate of the steady load, once that stage has begun. It skips the rows that sell no faster.
     /// A run on a target has only [`Self::latency_rate`].
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -140,7 +143,7 @@ pub struct NamedLock {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// Throughput, latency, safety and outage of five locks and five other designs, at 1 ms; takes up to 5 minutes
+    /// Throughput, latency, safety and outage of five locks and six other designs, at 1 ms; takes up to 5 minutes
     #[default]
     Quick,
     /// Adds the other designs and delays, the refusals, saturation, capacity and the map; takes 17 minutes

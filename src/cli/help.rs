@@ -11,7 +11,7 @@ Examples:
 
 pub(super) const COMPARE: &str = "\
 Examples:
-  flashlock compare                               # ten designs, in five minutes
+  flashlock compare                               # eleven designs, in five minutes
   flashlock compare --profile standard            # all designs, and which sale each holds
   flashlock compare --database mysql --rtt-ms 2   # your database and your network
   flashlock compare --replicated                  # with replicas, and through failures

@@ -19,7 +19,9 @@ use flashlock_analysis::requirements::EXTRA_STATEMENTS_MAX;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::{Booking, Guard};
 use flashlock_service::domain::strategy::StrategyKind;
-use flashlock_trial::definition::{Arrivals, Design, RunConditions, TargetOptions};
+use flashlock_trial::definition::{
+    Arrivals, COMPARED_BATCH_MAX, Design, RunConditions, TargetOptions,
+};
 
 pub(crate) use self::profile::{QUICK_DESIGNS, choose_delay, retain_default_ordinary};
 use self::sourced::{Sourced, sourced};
@@ -47,11 +49,11 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',', value_parser = sourced(EnumValueParser::<Booking>::new()))]
     #[arg(default_value = "sync,async", hide_default_value = true)]
     booking: Vec<Sourced<Booking>>,
-    /// Maximum number of purchases per critical section; 1 disables batching
+    /// Maximum number of purchases per critical section; 1 disables batching (default: 1,500)
     ///
     /// Async booking ignores it, so the quick profile runs that only with the largest size.
     #[arg(long, value_delimiter = ',', value_parser = value_parser!(u16).range(1..=500))]
-    #[arg(value_name = "N", default_value = "1,64")]
+    #[arg(value_name = "N", default_values_t = [1, COMPARED_BATCH_MAX], hide_default_value = true)]
     batch_max: Vec<u16>,
     /// Servers to run on: temporary ones (lab), or those in FLASHLOCK_DATABASE_URL and related variables
     /// (config), where the data of earlier comparisons is deleted
@@ -254,6 +256,7 @@ impl Arguments {
             significance_level: None,
             interleaves_delays: false,
             omits_map: false,
+            has_default_sentinels: false,
             steady_rate: None,
         })
     }

@@ -98,7 +98,7 @@ pub fn compare<'a>(
             record_interference(out, &interference)?;
         }
         let finished = unless_interrupted(interrupt, async {
-            applications.inject_faults().await?;
+            applications.inject_faults(comparison.site()).await?;
             run_last_stage(&comparison).await
         });
         let finished = finished.await;

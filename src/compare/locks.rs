@@ -31,7 +31,7 @@ pub(super) struct Applications {
     running: Vec<Application>,
     out: PathBuf,
     failures: usize,
-    /// How often a node is killed, and how often one is frozen.
+    /// The repetitions of each kind of failover.
     failovers: u16,
 }
 

@@ -106,6 +106,7 @@ pub(crate) fn describe_choices(plan: &mut Plan) {
     plan.significance_level = plan.is_selective().then(|| planner.significance_level());
     plan.interleaves_delays = !planner.fitting_slices(0).is_empty();
     plan.omits_map = planner.omits_map();
+    plan.has_default_sentinels = !plan.locks.is_empty();
 }
 
 /// Has the rules that choose trials. The same plan always gives the same trials, in the same order.

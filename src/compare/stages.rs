@@ -85,12 +85,16 @@ impl Comparison<'_> {
         Ok(applications)
     }
 
-    async fn run_locks_and_steady_load(&self, deadline: Instant) -> Result<Applications, LabError> {
-        let site = Site {
+    pub(super) fn site(&self) -> Site<'_> {
+        Site {
             plan: &self.plan,
             out: self.out,
             deployment: &self.deployment,
-        };
+        }
+    }
+
+    async fn run_locks_and_steady_load(&self, deadline: Instant) -> Result<Applications, LabError> {
+        let site = self.site();
         let mut applications = Applications::start(site, &self.schedule.locks).await?;
         applications.measure(&self.schedule.locks).await?;
         if let Some(load) = &self.schedule.steady {

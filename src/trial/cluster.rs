@@ -1,33 +1,21 @@
-//! Fails and restores the node on which a replicated lock server depends.
+//! Fails the node on which a replicated lock server depends.
 
-use flashlock_lab::server::{etcd, zookeeper};
+use flashlock_lab::server::{etcd, redis, zookeeper};
 use flashlock_lab::{LabError, Node, partition};
 
 use crate::metrics::outage::Failure;
 
 const MASTER_ADDRESS: &str =
     "redis-cli -h $IP -p $SENTINEL_PORT sentinel get-master-addr-by-name flashlock | head -n 1";
+const FIRST_SLOT_MASTER: &str = "redis-cli -h $IP cluster nodes | awk '/ 0-/ { print $2 }'";
 const ROLE: &str = "redis-cli -h $IP role | head -n 1";
 
-/// Makes a restarted Redis a replica of `$MASTER`, and waits until every sentinel could promote it.
-/// The sentinels would demote it too, but it would accept writes until then.
-const REJOIN: &str = r#"set -e
-    redis-cli -e -h $IP replicaof $MASTER $REDIS_PORT
-    until [ $(redis-cli -h $MASTER info replication | grep -c state=online) = 2 ]
-    do sleep 0.1; done
-    ask() { redis-cli -h $ip -p $SENTINEL_PORT sentinel $1 flashlock; }
-    for ip in $ALL; do
-        until ask get-master-addr-by-name | grep -qFx $MASTER && ask ckquorum | grep -q 'OK 3' &&
-            ! ask replicas | grep -qE 's_down|disconnected'
-        do sleep 0.1; done
-    done"#;
-
-/// The nodes of Redis with Sentinel, of RedLock, of ZooKeeper or of etcd.
+/// The nodes of Redis with Sentinel, of a Redis Cluster, of RedLock, of ZooKeeper or of etcd.
 #[derive(Debug, Clone, Copy)]
 pub struct Cluster<'a>(pub &'a [Node]);
 
 impl<'a> Cluster<'a> {
-    /// Returns the leader or the master. The nodes of RedLock are equal, so it returns the first.
+    /// Returns the leader or the master. Of RedLock and of a new Redis Cluster, it returns the first node.
     pub async fn primary(self) -> Result<&'a Node, LabError> {
         if !self.has_sentinels() {
             return Ok(&self.0[self.leader().await?.unwrap_or(0)]);
@@ -43,7 +31,10 @@ impl<'a> Cluster<'a> {
     /// Describes the servers so that only a completed failover changes the result, if they need one.
     pub async fn describe(self) -> Result<String, LabError> {
         if self.has_sentinels() {
-            return Ok(format!("the master is {}", self.master_address().await?));
+            return self.describe_master(MASTER_ADDRESS).await;
+        }
+        if self.0[0].kind.name == redis::CLUSTER.name {
+            return self.describe_master(FIRST_SLOT_MASTER).await;
         }
         Ok(match self.leader().await? {
             Some(index) => format!("node {index} leads"),
@@ -58,21 +49,6 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Restarts the failed node, if there is one, and waits until the cluster could lose another.
-    pub async fn restore(self) -> Result<(), LabError> {
-        self.kill_frozen();
-        let Some(failed) = self.0.iter().find(|node| !node.is_running()) else {
-            return Ok(());
-        };
-        if !self.has_sentinels() {
-            return failed.restart().await;
-        }
-        let master = self.master_address().await?;
-        failed.restart().await?;
-        failed.sh_with(REJOIN, &[("MASTER", master)]).await?;
-        Ok(())
-    }
-
     fn has_sentinels(self) -> bool {
         self.0[0].kind.has_sentinels()
     }
@@ -82,10 +58,11 @@ impl<'a> Cluster<'a> {
         nodes.filter(|node| node.is_running() && !node.process.is_paused())
     }
 
-    async fn master_address(self) -> Result<String, LabError> {
+    /// `query` prints the address of the master.
+    async fn describe_master(self, query: &str) -> Result<String, LabError> {
         let node = self.responsive().next();
-        let node = node.ok_or_else(|| LabError::other("no sentinel is running"))?;
-        Ok(node.sh(MASTER_ADDRESS).await?.trim().to_string())
+        let node = node.ok_or_else(|| LabError::other("no node of Redis is running"))?;
+        Ok(format!("the master is {}", node.sh(query).await?.trim()))
     }
 
     /// Returns the index of the leader, if the servers elect one.

@@ -117,6 +117,7 @@ fn describe(hello: &Hello, ttl: Duration) -> Library {
             is_held: true,
             cancel: true,
             try_once: true,
+            redis_cluster: backend.has_replicas(),
             ..Capabilities::default()
         },
     }

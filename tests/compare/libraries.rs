@@ -83,7 +83,7 @@ fn unpublished_rows_run_only_when_they_are_named() {
     let labels = all_labels();
     assert_eq!(Offline::run("").labels(), labels[..14]);
     let replicated = Offline::with_options("", &["--replicated"]);
-    assert_eq!(replicated.labels(), labels[..16]);
+    assert_eq!(replicated.labels(), labels[..19]);
 
     let named = Offline::run("shedlock\nredis-py  curator").labels();
     assert_eq!(named, ["curator", "shedlock", "redis-py"]);

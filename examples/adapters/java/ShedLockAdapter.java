@@ -9,7 +9,7 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.provider.redis.spring.RedisLockProvider;
 
 /**
- * ShedLock on Redis. Run it with {@code --backend redis} or {@code redis-sentinel}. The argument
+ * ShedLock on Redis. Run it with {@code --backend redis}, {@code redis-sentinel} or {@code redis-cluster}. The argument
  * {@code safe-update} turns on its owner check.
  *
  * <p>The library never waits. In a comparison, the adapter therefore polls, as a shop would have to.

@@ -1,20 +1,34 @@
 import io.lettuce.core.ReadFrom;
+import io.lettuce.core.cluster.ClusterClientOptions;
+import io.lettuce.core.cluster.ClusterTopologyRefreshOptions;
 import java.net.URI;
+import java.time.Duration;
 import java.util.List;
+import org.springframework.data.redis.connection.RedisClusterConfiguration;
 import org.springframework.data.redis.connection.RedisSentinelConfiguration;
 import org.springframework.data.redis.connection.lettuce.LettuceClientConfiguration;
 import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 
 /** Connects to Redis through Lettuce, as Spring Boot does by default. */
 final class SpringRedis {
-    /** Connects to the kit's single server, or to the master that its sentinels name. */
+    /** Connects to the kit's single server, to the master that its sentinels name, or to its Cluster. */
     static LettuceConnectionFactory connect(Kit kit) {
         return connect(kit, LettuceClientConfiguration.defaultConfiguration());
     }
 
-    /** Also sets {@code readFrom}, with which Lettuce subscribes to the sentinels' announcements. */
-    static LettuceConnectionFactory connectWithReadFrom(Kit kit) {
-        return connect(kit, LettuceClientConfiguration.builder().readFrom(ReadFrom.MASTER).build());
+    /**
+     * Also makes Lettuce follow a new master while its old connection is still open. With {@code readFrom}, it
+     * subscribes to the sentinels' announcements. A Cluster announces nothing, so it needs a periodic refresh.
+     */
+    static LettuceConnectionFactory connectWithRefresh(Kit kit) {
+        var client = LettuceClientConfiguration.builder();
+        if (kit.backend.equals("redis-cluster")) {
+            var refresh = ClusterTopologyRefreshOptions.builder().enablePeriodicRefresh(Duration.ofSeconds(5)).build();
+            client.clientOptions(ClusterClientOptions.builder().topologyRefreshOptions(refresh).build());
+        } else {
+            client.readFrom(ReadFrom.MASTER);
+        }
+        return connect(kit, client.build());
     }
 
     static LettuceConnectionFactory connect(String url) {
@@ -23,10 +37,16 @@ final class SpringRedis {
     }
 
     private static LettuceConnectionFactory connect(Kit kit, LettuceClientConfiguration client) {
-        if (!kit.backend.equals("redis-sentinel")) {
-            return connect(kit.servers.get(0));
-        }
-        return start(new LettuceConnectionFactory(sentinelsAt(kit.servers), client));
+        kit.capabilities("redis_cluster");
+        return switch (kit.backend) {
+            case "redis-sentinel" -> start(new LettuceConnectionFactory(sentinelsAt(kit.servers), client));
+            case "redis-cluster" -> start(new LettuceConnectionFactory(clusterAt(kit.servers), client));
+            default -> connect(kit.servers.get(0));
+        };
+    }
+
+    private static RedisClusterConfiguration clusterAt(List<String> urls) {
+        return new RedisClusterConfiguration(urls.stream().map(url -> URI.create(url).getAuthority()).toList());
     }
 
     private static RedisSentinelConfiguration sentinelsAt(List<String> urls) {

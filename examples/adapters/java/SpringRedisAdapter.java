@@ -7,9 +7,9 @@ import org.springframework.data.redis.connection.RedisConnectionFactory;
 import org.springframework.integration.redis.util.RedisLockRegistry;
 
 /**
- * Spring Integration's RedisLockRegistry. Run it with {@code --backend redis} or {@code redis-sentinel}.
- * The argument {@code small-cache} lowers its {@code cacheCapacity}, and {@code read-from} makes Lettuce
- * follow the sentinels' announcements.
+ * Spring Integration's RedisLockRegistry. Run it with {@code --backend redis}, {@code redis-sentinel} or
+ * {@code redis-cluster}. The argument {@code small-cache} lowers its {@code cacheCapacity}, and {@code read-from}
+ * makes Lettuce follow a new master.
  */
 public final class SpringRedisAdapter {
     private static final int SMALL_CACHE = 100;
@@ -53,8 +53,8 @@ public final class SpringRedisAdapter {
         Kit kit = new Kit();
         boolean hasReadFrom = List.of(args).contains("read-from");
         RedisLockRegistry registry =
-                createRegistry(kit, hasReadFrom ? SpringRedis.connectWithReadFrom(kit) : SpringRedis.connect(kit));
-        String client = hasReadFrom ? "Lettuce with readFrom = MASTER" : "Lettuce";
+                createRegistry(kit, hasReadFrom ? SpringRedis.connectWithRefresh(kit) : SpringRedis.connect(kit));
+        String client = hasReadFrom ? "Lettuce with readFrom, or on a Cluster a refresh every 5 s" : "Lettuce";
         String settings = "On " + client + ", with expireAfter = lease";
         if (List.of(args).contains("small-cache")) {
             // Old releases lack this method.

@@ -2,7 +2,7 @@ import org.springframework.integration.redis.util.RedisLockRegistry;
 
 /**
  * Spring Integration's RedisLockRegistry with {@code PUB_SUB_LOCK}, which old releases lack. Run it with
- * {@code --backend redis} or {@code redis-sentinel}.
+ * {@code --backend redis}, {@code redis-sentinel} or {@code redis-cluster}.
  */
 public final class SpringRedisPubSubAdapter {
     public static void main(String[] args) throws Exception {

@@ -16,12 +16,13 @@ const DEFAULT_BUDGET_FIELD: &str = "has_default_budget";
 const RUNNING_FIELD: &str = "is_running";
 const SIGNIFICANCE_FIELD: &str = "significance_level";
 /// The fields that describe the run, and are not options of its command.
-const DERIVED_FIELDS: [&str; 6] = [
+const DERIVED_FIELDS: [&str; 7] = [
     DEFAULT_BUDGET_FIELD,
     RUNNING_FIELD,
     SIGNIFICANCE_FIELD,
     "interleaves_delays",
     "omits_map",
+    "has_default_sentinels",
     "steady_rate",
 ];
 

@@ -196,9 +196,7 @@ impl Limit {
             Workload::Steady => steady::METRICS.iter().any(|it| it.name == self.metric),
             Workload::Crash => self.metric == outage::OUTAGE,
             Workload::HolderPause => false,
-            Workload::NodeLoss | Workload::NodeFreeze => {
-                lock_faults::measures(&trial.workload, self.metric)
-            }
+            Workload::Failover(_) => lock_faults::measures(&trial.workload, self.metric),
             Workload::Slice
             | Workload::LongSlice
             | Workload::SaturationStep

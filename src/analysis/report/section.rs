@@ -14,6 +14,7 @@ mod first_chart;
 pub(super) mod headline;
 pub(super) mod inconclusive;
 mod latency;
+mod legend;
 mod locks;
 mod map;
 mod method;
@@ -147,7 +148,6 @@ fn performance_sections(run: &Run) -> Vec<Section> {
     let sections = [
         overview::batched_chart(run),
         ordinary::section(run),
-        ordinary::designs(run),
         performance::database_cost(run),
         spike::checks(run),
         spike::section(run),

@@ -4,6 +4,7 @@ use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_service::domain::activity::Booking;
 use flashlock_trial::definition::{COMPARED_BATCH_MAX, Purpose, Subject, Workload};
+use flashlock_trial::metrics::outage::Failure;
 
 use super::fault::Expectation;
 use super::row::Row;
@@ -40,8 +41,14 @@ impl Row {
             Workload::Steady => text!("row-steady", row = label),
             Workload::Crash => text!("row-crash", row = label),
             Workload::HolderPause => text!("row-holder-paused", row = label),
-            Workload::NodeLoss => text!("row-node-killed", row = label),
-            Workload::NodeFreeze => text!("row-node-frozen", row = label),
+            Workload::Failover(failover) => {
+                match (failover.is_on_redis_cluster, failover.failure) {
+                    (false, Failure::Killed) => text!("row-node-killed", row = label),
+                    (false, Failure::Frozen) => text!("row-node-frozen", row = label),
+                    (true, Failure::Killed) => text!("row-cluster-killed", row = label),
+                    (true, Failure::Frozen) => text!("row-cluster-frozen", row = label),
+                }
+            }
             Workload::Expiry { .. } => text!("row-unpaid", row = label),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut

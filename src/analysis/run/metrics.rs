@@ -93,7 +93,7 @@ fn is_meaningful(metric: &Metric, trial: &Trial) -> bool {
     match trial.workload {
         Workload::Steady => return steady::measures(metric),
         Workload::Crash => return metric.name == outage::OUTAGE,
-        Workload::HolderPause | Workload::NodeLoss | Workload::NodeFreeze => {
+        Workload::HolderPause | Workload::Failover(_) => {
             return lock_faults::measures(&trial.workload, metric.name);
         }
         _ if lock_faults::METRICS.iter().any(|it| it.name == metric.name) => return false,

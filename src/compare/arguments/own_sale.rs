@@ -7,6 +7,7 @@ use flashlock_analysis::requirements::{COUNT_MAX, Requirements};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::activity::Guard;
 use flashlock_trial::definition::{COMPARED_BATCH_MAX, CROSS_ZONE_RTT_MS, Design, RunConditions};
+use flashlock_trial::slice::held_orders_max;
 use flashlock_trial::spike::SALE_LIMIT;
 
 /// Makes `plan` run the sale that `file` describes.
@@ -58,7 +59,11 @@ fn configure(plan: &mut Plan, requirements: &Requirements, source: String) -> Re
     plan.batch_max = match requirements.batching {
         _ if requirements.is_ordinary() => vec![1],
         Some(false) => vec![1],
-        Some(true) | None => vec![COMPARED_BATCH_MAX],
+        Some(true) | None => {
+            // A larger batch would hold the stock row beyond the lock timeout.
+            let held_max = held_orders_max(requirements.hold_ms.unwrap_or_default());
+            vec![held_max.clamp(2, COMPARED_BATCH_MAX.into()) as u16]
+        }
     };
     if plan.strategies.is_empty() {
         plan.strategies = requirements.candidates();

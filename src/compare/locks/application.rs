@@ -9,8 +9,7 @@ use flashlock_analysis::plan::{NamedLock, Plan};
 use flashlock_lab::adapter::Launch;
 use flashlock_lab::adapter::protocol::{Backend, Hello, VERSION};
 use flashlock_lab::{LabError, Node};
-use flashlock_trial::cluster::Cluster;
-use flashlock_trial::definition::{Subject, Trial};
+use flashlock_trial::definition::{Failover, Trial};
 use flashlock_trial::journal::Answer;
 use flashlock_trial::ordinary::{LibraryReports, LibrarySetup, OpenHold};
 use flashlock_trial::record::Record;
@@ -36,7 +35,7 @@ const SETUP_VARIABLE: &str = "FLASHLOCK_ORDINARY_LOCK";
 /// The process that a fault pauses or kills, and the one that then sells.
 pub(super) const VICTIM: usize = 1;
 pub(super) const SURVIVOR: usize = 0;
-/// A sale gets two leases and this time to resume, but at most [`OUTAGE_MAX`].
+/// A sale gets two leases and this time to resume on healthy servers, but at most [`OUTAGE_MAX`].
 const OUTAGE_MARGIN: Duration = Duration::from_secs(60);
 pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(300);
 /// The time for everything in a fault's trial but the outage, including the wait for the other rows.
@@ -51,6 +50,17 @@ pub(super) struct Application {
     pub reports: Option<LibraryReports>,
     /// The library's lease, or zero if there is no library.
     pub lease: Duration,
+    library: Option<Library>,
+}
+
+/// What it takes to start a row's adapters on other servers.
+struct Library {
+    setup: LibrarySetup,
+    /// The servers of the row's own backend, none of which ever fails.
+    home: Reachable,
+    /// The servers that the adapters use now, which run for as long as any row does so.
+    current: Reachable,
+    supports_redis_cluster: bool,
 }
 
 impl Application {
@@ -78,6 +88,7 @@ impl Application {
                 row,
                 reports: None,
                 lease: Duration::ZERO,
+                library: None,
             },
         };
         let warm_up = slice::warm_up(&application.deployment, &application.row);
@@ -95,17 +106,15 @@ impl Application {
     ) -> Result<Self, LabError> {
         let plan = site.plan;
         let lab = site.deployment.lab()?;
-        let database = &site.deployment.testbed.servers.nodes[0];
-        let Reachable { nodes, addresses } = servers.get(lab, plan, database, lock.backend).await?;
+        let home = servers.get(site, lock.backend).await?;
 
         let reports = LibraryReports(lab.dir.join(format!("lock-{}", lock.label)));
         std::fs::create_dir(&reports.0)?;
         let mut setup = LibrarySetup {
-            launch: launch(plan, lock, addresses)?,
+            launch: launch(plan, lock, home.addresses.clone())?,
             warm_up,
             reports: reports.clone(),
         };
-        let to_json = |setup: &LibrarySetup| serde_json::to_string(setup).map_err(LabError::other);
         service.env.push((SETUP_VARIABLE, to_json(&setup)?));
 
         let started = site.deployment.beside(service, None).await;
@@ -113,9 +122,7 @@ impl Application {
 
         // Only faults follow a restart, and their outages do not depend on a warm adapter.
         setup.warm_up = Duration::ZERO;
-        for node in &deployment.testbed.processes {
-            node.process.set_env(SETUP_VARIABLE, &to_json(&setup)?);
-        }
+        set_setup(&deployment, &setup)?;
 
         let library = reports.library()?;
         let requested_lease_ms = plan.lease_ms.unwrap_or(REQUESTED_LEASE_MS);
@@ -128,9 +135,9 @@ impl Application {
             settings: library.settings,
         };
         let mut section = facts.to_section();
-        if let Some(node) = nodes.first() {
+        if let Some(node) = home.nodes.first() {
             section.extend(node.shown().await);
-            deployment.testbed.servers.nodes.push(nodes);
+            deployment.testbed.servers.nodes.push(home.nodes.clone());
         }
         let name = LibraryFacts::section_name(&lock.label);
         add_to_environment(site.out, &name, section)?;
@@ -140,6 +147,12 @@ impl Application {
             deployment,
             reports: Some(reports),
             lease: Duration::from_millis(facts.lease_ms),
+            library: Some(Library {
+                setup,
+                current: home.clone(),
+                home,
+                supports_redis_cluster: library.capabilities.redis_cluster,
+            }),
         })
     }
 
@@ -184,17 +197,48 @@ impl Application {
         Ok(record)
     }
 
-    pub(super) fn backend(&self) -> Option<Backend> {
-        match self.row.subject {
-            Subject::Library { backend, .. } => Some(backend),
-            Subject::Strategy(_) | Subject::Variant(..) | Subject::Ordinary(_) => None,
-        }
+    /// Returns the backend on which the row meets `failover`, if it does. A database keeps running, and nothing
+    /// promotes the replica of a pair.
+    pub(super) fn backend_in(&self, failover: Failover) -> Option<Backend> {
+        let library = self.library.as_ref()?;
+        let backend = library.home.backend;
+        let meets = match backend {
+            Backend::RedisSentinel if failover.is_on_redis_cluster => {
+                return library
+                    .supports_redis_cluster
+                    .then_some(Backend::RedisCluster);
+            }
+            Backend::RedisSentinel | Backend::Redlock | Backend::Zookeeper | Backend::Etcd => {
+                !failover.is_on_redis_cluster
+            }
+            Backend::RedisCluster => failover.is_on_redis_cluster,
+            Backend::Redis | Backend::RedisReplica | Backend::Postgres | Backend::Mysql => false,
+        };
+        meets.then_some(backend)
     }
 
-    /// Returns the library's server, if that can lose a node.
-    pub(super) fn cluster(&self) -> Option<Cluster<'_>> {
-        let nodes = self.deployment.testbed.servers.nodes.last()?;
-        self.backend()?.fails_over().then_some(Cluster(nodes))
+    /// Restarts the processes with their locks on `servers`.
+    pub(super) async fn move_to(&mut self, servers: &Reachable) -> Result<(), LabError> {
+        let Some(Library { setup, current, .. }) = &mut self.library else {
+            return Ok(());
+        };
+        if current.addresses == servers.addresses {
+            return Ok(());
+        }
+        let _until_restarted = std::mem::replace(current, servers.clone());
+        let hello = &mut setup.launch.hello;
+        hello.backend = servers.backend;
+        hello.servers.clone_from(&servers.addresses);
+        set_setup(&self.deployment, setup)?;
+        self.restart(..).await
+    }
+
+    /// Undoes [`Self::move_to`].
+    pub(super) async fn move_home(&mut self) -> Result<(), LabError> {
+        match self.library.as_ref().map(|it| it.home.clone()) {
+            Some(home) => self.move_to(&home).await,
+            None => Ok(()),
+        }
     }
 
     /// Returns a client for one of the processes.
@@ -248,6 +292,18 @@ impl Application {
             None => Ok(()),
         }
     }
+}
+
+fn to_json(setup: &LibrarySetup) -> Result<String, LabError> {
+    serde_json::to_string(setup).map_err(LabError::other)
+}
+
+/// The processes of `deployment` read `setup` when they next start.
+fn set_setup(deployment: &Deployment, setup: &LibrarySetup) -> Result<(), LabError> {
+    for node in &deployment.testbed.processes {
+        node.process.set_env(SETUP_VARIABLE, &to_json(setup)?);
+    }
+    Ok(())
 }
 
 /// Prefers the adapter's own failure to the `error` with which its process has ended.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use flashlock_lab::LabError;
 use flashlock_trial::cluster::{self, Cluster};
+use flashlock_trial::definition::Failover;
 use flashlock_trial::driver::{Buyer, Driver, Schedule};
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{Event, EventKind, now};
@@ -33,15 +34,25 @@ use super::stock_row::{self, BLOCK_TIME_MAX, StockRow};
 const BLOCKED_HOLD_AGE: Duration = Duration::from_millis(50);
 /// How often to wait for all rows to hold their locks together.
 const ATTEMPTS_MAX: usize = 5;
-/// The servers get this time to replace the node, after a row's sale has ended.
-const ELECTION_WAIT: Duration = Duration::from_secs(30);
+/// The time for the servers to replace the node. Sentinel is the slowest, with 30 s and an election. After a
+/// split vote, it waits for six minutes.
+const SUCCESSION_WAIT: Duration = Duration::from_secs(45);
 const OBSERVATION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// One failure of a node.
 #[derive(Clone, Copy)]
 pub(super) struct Round {
-    pub failure: Failure,
+    pub failover: Failover,
     pub block: u16,
+}
+
+/// How a round has ended on one cluster.
+#[derive(PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// The journals have a result, or the reason for an error.
+    Final,
+    /// No other node has taken over, which is not the libraries' fault.
+    NoSuccessor,
 }
 
 /// A row whose buyers are arriving.
@@ -59,12 +70,13 @@ struct Injection {
     holders: Vec<String>,
 }
 
-struct Failover<'a, 'fault> {
+struct SaleThroughFailover<'a, 'fault> {
     application: &'a Application,
-    cluster: Cluster<'a>,
     /// The fault waits until every row has dropped its sender.
     selling: Option<UnboundedSender<Selling<'a>>>,
     injection: &'fault SetOnce<Result<Injection, String>>,
+    /// The description of the cluster once another node has taken over, or `None` if none has.
+    successor: &'fault SetOnce<Option<String>>,
 }
 
 /// Runs `round` on `cluster` with `rows`, and writes the journal of each row to its file. The node does not
@@ -73,32 +85,56 @@ pub(super) async fn run(
     round: Round,
     cluster: Cluster<'_>,
     rows: Vec<(&Application, PathBuf)>,
-) -> io::Result<()> {
+) -> io::Result<Outcome> {
     let injection = SetOnce::new();
+    let successor = SetOnce::new();
     let (sender, selling) = unbounded();
     let trials = Vec::from_iter(rows.into_iter().map(|(application, file)| {
         let scenario = Scenario {
-            trial: application.row.failover(round.failure, round.block),
+            trial: application.row.failover(round.failover, round.block),
             prediction: None,
             attempts_max: 1,
-            timeout: application.outage_max() + SETUP_TIMEOUT,
+            timeout: SUCCESSION_WAIT + application.outage_max() + SETUP_TIMEOUT,
             file,
         };
-        let mut failover = Failover {
+        let mut sale = SaleThroughFailover {
             application,
-            cluster,
             selling: Some(sender.clone()),
             injection: &injection,
+            successor: &successor,
         };
-        async move { scenario.run(&mut failover).await }
+        async move { scenario.run(&mut sale).await }
     }));
     drop(sender);
 
     let fault = async {
-        let result = inject(cluster, round.failure, selling).await;
+        let result = inject(cluster, round.failover.failure, selling).await;
+        let before = result.as_ref().ok().map(|it| it.before.clone());
         let _only_result = injection.set(result.map_err(|error| error.to_string()));
+        let Some(before) = before else {
+            return Outcome::Final;
+        };
+        let after = timeout(SUCCESSION_WAIT, description_after(cluster, &before))
+            .await
+            .ok();
+        let outcome = after
+            .as_ref()
+            .map_or(Outcome::NoSuccessor, |_| Outcome::Final);
+        let _only_result = successor.set(after);
+        outcome
     };
-    join(fault, try_join_all(trials)).await.1.map(drop)
+    let (outcome, trials) = join(fault, try_join_all(trials)).await;
+    trials.map(|_| outcome)
+}
+
+/// Describes the cluster once it differs from `before`. During an election, it may have no description.
+async fn description_after(cluster: Cluster<'_>, before: &str) -> String {
+    loop {
+        match cluster.describe().await {
+            Ok(description) if description != before => return description,
+            _ => sleep(OBSERVATION_INTERVAL).await,
+        }
+    }
 }
 
 /// Fails the primary once all rows hold their locks, or else once those that can.
@@ -155,7 +191,7 @@ fn holders(rows: &[Selling], at: u64) -> io::Result<Vec<String>> {
     Ok(holders)
 }
 
-impl Experiment for Failover<'_, '_> {
+impl Experiment for SaleThroughFailover<'_, '_> {
     async fn prepare(&mut self) -> Result<Testbed, LabError> {
         self.application.prepare_fault()
     }
@@ -168,7 +204,7 @@ impl Experiment for Failover<'_, '_> {
     }
 }
 
-impl Failover<'_, '_> {
+impl SaleThroughFailover<'_, '_> {
     async fn sell(&mut self, record: &Record) -> Result<Observation, LabError> {
         let application = self.application;
         let services = &application.deployment.testbed.services;
@@ -186,8 +222,9 @@ impl Failover<'_, '_> {
         }
 
         let injection = self.sell_until_resumed(record).await?;
-        let after = self.description_after(&injection.before).await?;
-        let mut observation = Observation::new(&injection.before, &after);
+        let after = self.successor.wait().await.as_ref();
+        let mut observation =
+            Observation::new(&injection.before, after.unwrap_or(&injection.before));
         let was_holding = injection.holders.contains(&application.row.way());
         observation.effect = was_holding.then(Effect::default);
         Ok(observation)
@@ -223,27 +260,17 @@ impl Failover<'_, '_> {
         let struck = Event(injection.at, HARNESS.into(), EventKind::Struck);
         record.journal.add_event(struck);
 
+        // The time that the servers take does not count against the library.
+        let has_successor = self.successor.wait().await.is_some();
         let deadline = Instant::now() + self.application.outage_max();
         let has_resumed = || {
             let events = record.journal.events();
             has_resumed(&History::new(&record.trial, &events), injection.at, now())
         };
-        while Instant::now() < deadline && !has_resumed() {
+        while has_successor && Instant::now() < deadline && !has_resumed() {
             sleep(OBSERVATION_INTERVAL).await;
         }
         record.journal.add(HARNESS, EventKind::Healed);
         Ok(injection)
-    }
-
-    /// Describes the cluster once it differs from `before`, or else after [`ELECTION_WAIT`].
-    async fn description_after(&self, before: &str) -> Result<String, LabError> {
-        let deadline = Instant::now() + ELECTION_WAIT;
-        loop {
-            let description = self.cluster.describe().await?;
-            if description != before || Instant::now() > deadline {
-                return Ok(description);
-            }
-            sleep(OBSERVATION_INTERVAL).await;
-        }
     }
 }

@@ -1,7 +1,8 @@
 //! Takes the rows through their faults: a paused holder, the failovers, and a killed process.
 //!
 //! A fault mostly waits for a lease or a timeout, so all rows meet it concurrently. The processes that it
-//! has touched are then restarted, so that no trial inherits an expired session or a blocked call.
+//! has touched are then restarted, so that no trial inherits an expired session or a blocked call. Each failover
+//! also has new servers.
 
 use std::io;
 
@@ -10,20 +11,23 @@ use flashlock_document::text::text;
 use flashlock_lab::LabError;
 use flashlock_lab::adapter::protocol::Backend;
 use flashlock_trial::cluster::Cluster;
-use flashlock_trial::metrics::outage::Failure;
-use futures::future::{join_all, try_join_all};
+use flashlock_trial::definition::Failover;
+use futures::future::try_join_all;
 use tokio::sync::Mutex;
 
 use super::application::{Application, VICTIM};
-use super::failover::{self, Round};
-use super::{Applications, crash, holder_pause};
-use crate::deployment::journal_file;
+use super::failover::{self, Outcome, Round};
+use super::{Applications, crash, holder_pause, servers};
+use crate::deployment::{Site, journal_file};
+
+/// How often a round runs on a backend whose servers do not replace their node.
+const FAILOVER_ATTEMPTS_MAX: usize = 3;
 
 impl Applications {
     /// Runs every fault, and ends the rows.
-    pub(crate) async fn inject_faults(mut self) -> io::Result<()> {
+    pub(crate) async fn inject_faults(mut self, site: Site<'_>) -> io::Result<()> {
         self.pause_holders().await?;
-        self.fail_nodes().await?;
+        self.fail_nodes(site).await?;
         self.crash().await
     }
 
@@ -44,64 +48,74 @@ impl Applications {
         Ok(())
     }
 
-    async fn fail_nodes(&mut self) -> io::Result<()> {
-        if self.failovers == 0 || self.clusters().is_empty() {
+    async fn fail_nodes(&mut self, site: Site<'_>) -> io::Result<()> {
+        let rounds = (0..self.failovers)
+            .flat_map(|block| Failover::ALL.map(|failover| Round { failover, block }));
+        let rounds =
+            Vec::from_iter(rounds.filter(|round| !self.backends_in(round.failover).is_empty()));
+        if rounds.is_empty() {
             return Ok(());
         }
-        let rounds = (0..self.failovers).flat_map(|block| {
-            [Failure::Killed, Failure::Frozen].map(|failure| Round { failure, block })
-        });
-        let rounds = Vec::from_iter(rounds);
         let progress = Progress::start(text!("progress-locks-failover"), rounds.len());
         for (number, round) in rounds.into_iter().enumerate() {
-            let clusters = self.clusters().into_iter();
-            try_join_all(clusters.map(|(backend, cluster)| {
-                let rows = self.running.iter().enumerate();
-                let rows = rows.filter(|(_, it)| it.backend() == Some(backend));
-                let name = format!("lock-failover-{number}");
-                let rows = rows.map(|(index, it)| (it, journal_file(&self.out, &name, index)));
-                failover::run(round, cluster, rows.collect())
-            }))
-            .await?;
-            self.restore_clusters().await?;
+            let mut backends = self.backends_in(round.failover);
+            let mut name = format!("lock-failover-{number}");
+            for _ in 0..FAILOVER_ATTEMPTS_MAX {
+                backends = self
+                    .fail_node_of_each(site, &backends, round, &name)
+                    .await?;
+                name += "-again";
+            }
             progress.advance();
         }
+        self.recover(Application::move_home).await?;
         progress.finish();
         Ok(())
     }
 
-    /// Returns each lock server that can lose a node, once.
-    fn clusters(&self) -> Vec<(Backend, Cluster<'_>)> {
-        let mut clusters = Vec::new();
-        for application in &self.running {
-            if let Some((backend, cluster)) = application.backend().zip(application.cluster())
-                && clusters.iter().all(|(known, _)| *known != backend)
-            {
-                clusters.push((backend, cluster));
+    /// Returns each backend on which a row meets `failover`, once.
+    fn backends_in(&self, failover: Failover) -> Vec<Backend> {
+        let mut backends = Vec::new();
+        for backend in self.running.iter().filter_map(|it| it.backend_in(failover)) {
+            if !backends.contains(&backend) {
+                backends.push(backend);
             }
         }
-        clusters
+        backends
     }
 
-    /// Brings the failed nodes back, and restarts the rows on them.
-    async fn restore_clusters(&mut self) -> io::Result<()> {
-        let clusters = self.clusters().into_iter();
-        let restore =
-            async |(backend, cluster): (Backend, Cluster)| (backend, cluster.restore().await);
-        let results = join_all(clusters.map(restore)).await;
-        self.recover(async |application| {
-            match results
-                .iter()
-                .find(|it| Some(it.0) == application.backend())
-            {
-                Some((_, Ok(()))) => application.restart(..).await,
-                Some((_, Err(error))) => Err(LabError::other(format!(
-                    "its server did not recover from the loss of a node: {error}"
-                ))),
-                None => Ok(()),
-            }
-        })
-        .await
+    /// Moves the rows of `backends` to new servers, and fails a node of each. Returns the backends on which
+    /// no other node has taken over.
+    async fn fail_node_of_each(
+        &mut self,
+        site: Site<'_>,
+        backends: &[Backend],
+        round: Round,
+        name: &str,
+    ) -> io::Result<Vec<Backend>> {
+        let mut started = Vec::new();
+        for &backend in backends {
+            let servers = servers::start(site, backend).await;
+            self.recover(async |application| match &servers {
+                _ if application.backend_in(round.failover) != Some(backend) => Ok(()),
+                Ok(servers) => application.move_to(servers).await,
+                Err(error) => Err(LabError::other(error.to_string())),
+            })
+            .await?;
+            started.extend(servers);
+        }
+
+        let outcomes = try_join_all(started.iter().map(|servers| {
+            let rows = self.running.iter().enumerate();
+            let rows =
+                rows.filter(|(_, it)| it.backend_in(round.failover) == Some(servers.backend));
+            let rows = rows.map(|(index, it)| (it, journal_file(&self.out, name, index)));
+            failover::run(round, Cluster(&servers.nodes), rows.collect())
+        }))
+        .await?;
+        let unfinished =
+            std::iter::zip(&started, outcomes).filter(|(_, it)| *it == Outcome::NoSuccessor);
+        Ok(unfinished.map(|(servers, _)| servers.backend).collect())
     }
 
     /// Applies `step` to one row after another, and gives up those for which it fails.

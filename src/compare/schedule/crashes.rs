@@ -52,10 +52,10 @@ mod tests {
     #[test]
     fn every_row_with_a_latency_is_killed_where_that_is_possible() {
         for (arguments, count) in [
-            ("", 10),
-            ("--blocks 1", 10),
-            ("--profile standard", 11),
-            ("--replicated", 2),
+            ("", 11),
+            ("--blocks 1", 11),
+            ("--profile standard", 12),
+            ("--replicated", 4),
             ("--strategies db-version --ordinary buckets,lua", 2),
             ("--processes 1", 0),
             ("--database sqlite", 0),

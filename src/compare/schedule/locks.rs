@@ -23,7 +23,7 @@ pub(crate) struct LockTable {
     /// The time for which an adapter may lock separate names before its first trial.
     pub warm_up: Duration,
     pub blocks: u16,
-    /// How often a node of each lock server is killed, and how often one is frozen.
+    /// The repetitions of each kind of failover.
     pub failovers: u16,
     /// Whether the first library is the A/A run, because the run has no strategy to repeat.
     repeats_first: bool,

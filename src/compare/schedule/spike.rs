@@ -6,8 +6,7 @@ use flashlock_analysis::plan::Profile;
 use flashlock_service::domain::activity::Booking;
 use flashlock_service::domain::strategy::StrategyKind;
 use flashlock_trial::definition::{
-    Arrivals, COMPARED_BATCH_MAX, CROSS_ZONE_RTT_MS, Front, Load, Parameter, Purpose, Trial,
-    Workload,
+    Arrivals, CROSS_ZONE_RTT_MS, Front, Load, Parameter, Purpose, Trial, Workload,
 };
 use flashlock_trial::queueing::{ARRIVALS_S, Demand};
 
@@ -72,7 +71,8 @@ impl Planner {
         }
 
         let mut finalists = self.sell_outs(0);
-        finalists.retain(is_finalist);
+        let batch_max = plan.batch_max.iter().copied().max();
+        finalists.retain(|trial| is_finalist(trial, batch_max));
         let has_rival = |trial: &&Trial| {
             finalists.iter().any(|other| {
                 other.transactions() == trial.transactions() && other.server() != trial.server()
@@ -128,13 +128,15 @@ fn spike_sale(finalist: &Trial, adds_delay: bool) -> Trial {
     trial
 }
 
-fn is_finalist(trial: &Trial) -> bool {
+/// `batch_max` is the largest batch size of the run.
+fn is_finalist(trial: &Trial, batch_max: Option<u16>) -> bool {
     match trial.design() {
         Some(design) => design.is_recipe() && trial.front() != Some(Front::None),
         None => {
             trial.subject.is_strategy()
                 && STRATEGIES.contains(&trial.strategy())
-                && trial.batch_max() == COMPARED_BATCH_MAX
+                && trial.is_batched()
+                && Some(trial.batch_max()) == batch_max
                 && trial.booking() == Booking::Sync
                 && !trial.is_twin
         }

@@ -49,7 +49,7 @@ fn the_defaults_have_the_strongest_guard_in_any_order() {
 }
 
 #[test]
-fn a_default_run_measures_ten_rows_at_one_delay_and_nothing_for_the_map() {
+fn a_default_run_measures_eleven_rows_at_one_delay_and_nothing_for_the_map() {
     let schedule = Schedule::new(&plan(""));
     let [leg] = &schedule.legs[..] else {
         panic!("{} legs", schedule.legs.len());
@@ -67,6 +67,7 @@ fn a_default_run_measures_ten_rows_at_one_delay_and_nothing_for_the_map() {
         "no-lock",
         "ordinary batch",
         "ordinary redis-lock",
+        "ordinary unit-rows",
         "ordinary update-last",
         "redis-lua",
         "redis-set-nx",
@@ -85,7 +86,7 @@ fn the_quick_profile_loads_a_lock_without_its_guard_once_unless_the_guards_are_n
     };
     assert_eq!(
         names(""),
-        ["etcd", "etcd + fence", "etcd + fence, batch 64", "no-lock"]
+        ["etcd", "etcd + fence", "etcd + fence, batch 500", "no-lock"]
     );
     assert_eq!(names("--guards none,fence").len(), 6);
     assert!(names("--batch-max 64").contains(&"etcd, batch 64".to_string()));
@@ -121,10 +122,10 @@ fn the_quick_profile_measures_batching_and_async_booking() {
     let expected = [
         "etcd + fence",
         "etcd + fence (again)",
-        "etcd + fence, batch 64",
+        "etcd + fence, batch 500",
         "redis-lua",
-        "redis-lua, batch 64",
-        "redis-lua, batch 64, async",
+        "redis-lua, batch 500",
+        "redis-lua, batch 500, async",
     ];
     assert_eq!(names, expected);
 }

@@ -35,12 +35,6 @@ impl Backend {
         )
     }
 
-    /// Returns whether a replicated comparison fails a node of these servers. It cannot tell which master of
-    /// a Redis Cluster has a library's lock, and nothing promotes the replica of a pair.
-    pub fn fails_over(self) -> bool {
-        matches!(self, Self::RedisSentinel | Self::Redlock) || self.has_sessions()
-    }
-
     pub fn is_redis(self) -> bool {
         matches!(self, Self::Redis | Self::Redlock) || self.has_replicas()
     }
@@ -147,6 +141,9 @@ pub struct Capabilities {
     pub try_once: bool,
     pub repeat_release: bool,
     pub needs_synchronized_clocks: bool,
+    /// The adapter also runs on a Redis Cluster, to which a replicated comparison then moves it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub redis_cluster: bool,
 }
 
 impl Capabilities {

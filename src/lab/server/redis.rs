@@ -82,9 +82,32 @@ pub const REPLICATED: ServerKind = ServerKind {
     ..CLUSTER
 };
 
+/// A Redis Cluster of three masters and three replicas, with the default `cluster-node-timeout`.
+///
+/// The first node has all slots but two, so its failure hits a key of any name. The other masters need a
+/// slot each to vote. The short timeout of [`CLUSTER`] lasts only until the nodes know each other.
+pub const SKEWED_CLUSTER: ServerKind = ServerKind {
+    nodes: 6,
+    join: r#"set -e; nodes=($ALL); slots=("0 16381" "16382 16382" "16383 16383")
+             on() { redis-cli -e -h ${nodes[$1]} "${@:2}"; }
+             for n in 0 1 2; do on $n cluster addslotsrange ${slots[n]}; on $n cluster set-config-epoch $((n + 1)); done
+             for n in 1 2 3 4 5; do on $n cluster meet $FIRST $REDIS_PORT $CLUSTER_BUS_PORT; done
+             for n in 0 1 2; do
+                 until on $((n + 3)) cluster replicate $(on $n cluster myid) 2>&1; do sleep 0.05; done
+             done
+             for n in 0 1 2 3 4 5; do
+                 until on $n cluster info | grep -q state:ok && [ $(on $n cluster nodes | grep -c slave) = 3 ] &&
+                     on $n info replication | grep -qE 'state=online|link_status:up'
+                 do sleep 0.05; done
+             done
+             for n in 0 1 2 3 4 5; do on $n config set cluster-node-timeout 15000; done"#,
+    ..CLUSTER
+};
+
 /// A master and two replicas, each sharing its address with a sentinel, as on three hosts.
 ///
-/// The sentinels detect a failure after `$DOWN_AFTER_MS`, or else after one second.
+/// The sentinels detect a failure after `$DOWN_AFTER_MS`, or else after one second. Their
+/// `failover-timeout` is `$FAILOVER_TIMEOUT_MS`, or else three seconds.
 pub const SENTINEL: ServerKind = ServerKind {
     name: "redis-sentinel",
     nodes: 3,
@@ -100,7 +123,7 @@ pub const SENTINEL: ServerKind = ServerKind {
            for ip in $ALL; do
                redis-cli -e -h $ip -p $SENTINEL_PORT sentinel monitor flashlock $master $REDIS_PORT 2
                redis-cli -e -h $ip -p $SENTINEL_PORT sentinel set flashlock \
-                   down-after-milliseconds ${DOWN_AFTER_MS:-1000} failover-timeout 3000
+                   down-after-milliseconds ${DOWN_AFTER_MS:-1000} failover-timeout ${FAILOVER_TIMEOUT_MS:-3000}
            done
            for ip in $ALL; do
                until redis-cli -h $ip -p $SENTINEL_PORT sentinel ckquorum flashlock | grep -q 'OK 3'

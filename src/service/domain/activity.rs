@@ -23,7 +23,7 @@ use crate::domain::error::Refusal;
 use crate::domain::strategy::{Family, Server, StrategyKind};
 
 /// The batch size of an activity that does not set one. `make bench ARGS=baseline` compares sizes.
-const DEFAULT_BATCH_MAX: i64 = 500;
+pub const DEFAULT_BATCH_MAX: i64 = 500;
 
 /// The settings of a flash sale.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]

@@ -7,11 +7,15 @@ use flashlock_service::domain::activity::{Booking, Guard};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Arrivals, Conditions, Configuration, Load, Parameter, Purpose, Subject, Trial, Workload,
+    Arrivals, Conditions, Configuration, Failover, Load, Parameter, Purpose, Subject, Trial,
+    Workload,
 };
+use crate::metrics::outage::Failure;
 
 // The values of `load_percent` that mark a workload, and are not shares of a capacity.
 const SATURATION_MARK: u8 = 100;
+const CLUSTER_FREEZE_MARK: u8 = 246;
+const CLUSTER_LOSS_MARK: u8 = 247;
 const NODE_FREEZE_MARK: u8 = 248;
 const NODE_LOSS_MARK: u8 = 249;
 const HOLDER_PAUSE_MARK: u8 = 250;
@@ -213,8 +217,7 @@ impl StoredTrial {
             Workload::Steady => self.load_percent = Some(STEADY_MARK),
             Workload::Crash => self.load_percent = Some(CRASH_MARK),
             Workload::HolderPause => self.load_percent = Some(HOLDER_PAUSE_MARK),
-            Workload::NodeLoss => self.load_percent = Some(NODE_LOSS_MARK),
-            Workload::NodeFreeze => self.load_percent = Some(NODE_FREEZE_MARK),
+            Workload::Failover(failover) => self.load_percent = Some(mark_of(failover)),
             Workload::Latency { percent } => self.load_percent = Some(percent),
             Workload::Sale(Purpose::Spike) => self.load_percent = Some(SPIKE_MARK),
             Workload::Sale(Purpose::MapCheck) => self.load_percent = Some(MAP_CHECK_MARK),
@@ -237,9 +240,10 @@ impl StoredTrial {
             match self.load_percent {
                 Some(CRASH_MARK) => Workload::Crash,
                 Some(HOLDER_PAUSE_MARK) => Workload::HolderPause,
-                Some(NODE_LOSS_MARK) => Workload::NodeLoss,
-                Some(NODE_FREEZE_MARK) => Workload::NodeFreeze,
-                _ => Workload::SellOut,
+                mark => Failover::ALL
+                    .into_iter()
+                    .find(|failover| Some(mark_of(*failover)) == mark)
+                    .map_or(Workload::SellOut, Workload::Failover),
             }
         }
     }
@@ -256,6 +260,15 @@ impl StoredTrial {
             (Some(_), None) if self.arrivals == Arrivals::Stairs => Workload::Ramp,
             (Some(_), None) => Workload::Sale(Purpose::Own),
         }
+    }
+}
+
+fn mark_of(failover: Failover) -> u8 {
+    match (failover.is_on_redis_cluster, failover.failure) {
+        (false, Failure::Killed) => NODE_LOSS_MARK,
+        (false, Failure::Frozen) => NODE_FREEZE_MARK,
+        (true, Failure::Killed) => CLUSTER_LOSS_MARK,
+        (true, Failure::Frozen) => CLUSTER_FREEZE_MARK,
     }
 }
 
@@ -304,11 +317,19 @@ mod tests {
             (json!({"load_percent": 250}), Workload::HolderPause),
             (
                 json!({"load_percent": 249, "rate": 10.0}),
-                Workload::NodeLoss,
+                Workload::Failover(Failover::NODE_KILLED),
             ),
             (
                 json!({"load_percent": 248, "rate": 10.0}),
-                Workload::NodeFreeze,
+                Workload::Failover(Failover::NODE_FROZEN),
+            ),
+            (
+                json!({"load_percent": 247, "rate": 10.0}),
+                Workload::Failover(Failover::CLUSTER_KILLED),
+            ),
+            (
+                json!({"load_percent": 246, "rate": 10.0}),
+                Workload::Failover(Failover::CLUSTER_FROZEN),
             ),
             (json!({"is_whole_flow": true}), Workload::WholeFlow),
             (

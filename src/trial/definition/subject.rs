@@ -1,15 +1,14 @@
 //! What a trial measures.
 
 use flashlock_lab::adapter::protocol::Backend;
-use flashlock_service::domain::activity::{Booking, Guard};
+use flashlock_service::domain::activity::{Booking, DEFAULT_BATCH_MAX, Guard};
 use flashlock_service::domain::strategy::{Server, StrategyKind};
 use serde::{Deserialize, Serialize};
 
 use super::{Design, Variant};
 
-/// The batch size of a comparison's batched rows. It is below the service's default, but as large as the usual
-/// number of clients, and it keeps stored runs comparable.
-pub const COMPARED_BATCH_MAX: u16 = 64;
+/// The batch size of a comparison's batched rows, which is the service's default.
+pub const COMPARED_BATCH_MAX: u16 = DEFAULT_BATCH_MAX as u16;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {

@@ -146,8 +146,7 @@ impl Trial {
             Workload::Steady => ", steady".to_string(),
             Workload::Crash => ", crash".to_string(),
             Workload::HolderPause => ", holder paused".to_string(),
-            Workload::NodeLoss => ", node killed".to_string(),
-            Workload::NodeFreeze => ", node frozen".to_string(),
+            Workload::Failover(failover) => format!(", {failover}"),
             Workload::Sale(Purpose::Own)
             | Workload::SellOut
             | Workload::Slice

@@ -1,6 +1,9 @@
 //! What the buyers of a trial do.
 
+use std::fmt;
+
 use super::Arrivals;
+use crate::metrics::outage::Failure;
 
 /// The size of a sale, and how its buyers arrive.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -41,10 +44,8 @@ pub enum Workload {
     Crash,
     /// The holder of a library's lock pauses before its write, past its lease.
     HolderPause,
-    /// The master or leader of a library's server is killed while the lock is held.
-    NodeLoss,
-    /// That node freezes instead.
-    NodeFreeze,
+    /// A node of a library's server fails while the lock is held.
+    Failover(Failover),
     /// A fixed number of buyers compete for a limited stock in an open loop.
     Sale(Purpose),
     /// A sell-out with rate limits, payments and event delivery.
@@ -63,6 +64,48 @@ pub enum Purpose {
     MapCheck,
     /// It is the reader's own sale.
     Own,
+}
+
+/// Which node fails, and how.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Failover {
+    pub failure: Failure,
+    /// Whether the lock has moved from its own server to a Redis Cluster, whose master fails.
+    pub is_on_redis_cluster: bool,
+}
+
+impl Failover {
+    pub const NODE_KILLED: Self = Self::new(Failure::Killed, false);
+    pub const NODE_FROZEN: Self = Self::new(Failure::Frozen, false);
+    pub const CLUSTER_KILLED: Self = Self::new(Failure::Killed, true);
+    pub const CLUSTER_FROZEN: Self = Self::new(Failure::Frozen, true);
+    pub const ALL: [Self; 4] = [
+        Self::NODE_KILLED,
+        Self::NODE_FROZEN,
+        Self::CLUSTER_KILLED,
+        Self::CLUSTER_FROZEN,
+    ];
+
+    const fn new(failure: Failure, is_on_redis_cluster: bool) -> Self {
+        Self {
+            failure,
+            is_on_redis_cluster,
+        }
+    }
+}
+
+impl fmt::Display for Failover {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = if self.is_on_redis_cluster {
+            "Cluster master"
+        } else {
+            "node"
+        };
+        match self.failure {
+            Failure::Killed => write!(f, "{node} killed"),
+            Failure::Frozen => write!(f, "{node} frozen"),
+        }
+    }
 }
 
 impl Workload {
@@ -97,7 +140,7 @@ impl Workload {
     }
 
     pub fn fails_node(&self) -> bool {
-        matches!(self, Self::NodeLoss | Self::NodeFreeze)
+        matches!(self, Self::Failover(_))
     }
 
     /// Returns whether the trial keeps a buyer inside its critical section, in order to inject a fault.

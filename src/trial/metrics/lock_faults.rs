@@ -3,7 +3,7 @@
 //! A trial counts only if its fault was confirmed.
 
 use super::outage::Failure;
-use crate::definition::{Arrivals, Load, Trial, UNLIMITED_STOCK, Workload};
+use crate::definition::{Arrivals, Failover, Load, Trial, UNLIMITED_STOCK, Workload};
 use crate::history::History;
 use crate::holds::{holds_by_lock, overlaps, overtaking};
 use crate::impact::struck;
@@ -67,11 +67,7 @@ pub const METRICS: &[Metric] = &[
 
 impl Trial {
     /// Returns the trial of `block` in which a node of this row's lock server fails.
-    pub fn failover(&self, failure: Failure, block: u16) -> Self {
-        let workload = match failure {
-            Failure::Killed => Workload::NodeLoss,
-            Failure::Frozen => Workload::NodeFreeze,
-        };
+    pub fn failover(&self, failover: Failover, block: u16) -> Self {
         let load = Load {
             stock: UNLIMITED_STOCK,
             skus: 1,
@@ -81,7 +77,7 @@ impl Trial {
         };
         Self {
             block,
-            ..self.under(workload, load)
+            ..self.under(Workload::Failover(failover), load)
         }
     }
 }

@@ -32,9 +32,11 @@ pub enum Failure {
 impl Failure {
     /// Returns the failure in the trial of an outage, whose `fault` starts with the fault's name.
     pub fn of(trial: &Trial) -> Self {
+        if let Workload::Failover(failover) = trial.workload {
+            return failover.failure;
+        }
         match trial.fault().and_then(|it| it.split(' ').next()) {
             Some(PROCESS_FREEZE_NAME | NODE_FREEZE_NAME) => Self::Frozen,
-            _ if trial.workload == Workload::NodeFreeze => Self::Frozen,
             _ => Self::Killed,
         }
     }

@@ -58,7 +58,7 @@ fn the_readers_own_sale_serves_every_buyer() {
     let (report, output) = compare("--strategies db-version", Some(requirements));
 
     let sale = &report["results"][0];
-    assert_eq!(report["conclusion"]["name"], "db-version, batch 64");
+    assert_eq!(report["conclusion"]["name"], "db-version, batch 500");
     assert_eq!(figure(sale, "units_sold").round(), 30.0);
     assert_eq!(figure(sale, "undecided_buyers"), 0.0);
     assert!(figure(sale, "loser_p99_ms") >= figure(sale, "loser_p50_ms"));

@@ -1,5 +1,6 @@
-// The adapter for redsync's Mutex. Run it with `--backend redlock`, `redis` or `redis-sentinel`.
+// The adapter for redsync's Mutex. Run it with `--backend redlock`, `redis`, `redis-sentinel` or `redis-cluster`.
 //
+// The argument `read-timeout` shortens that of go-redis, and `fail-fast` sets WithFailFast.
 // Early releases ignore the context while they wait. The argument `count-tries` limits their tries instead.
 package main
 
@@ -26,6 +27,10 @@ const retryDelay = 500 * time.Millisecond
 const defaultLease = 8 * time.Second
 
 var countsTries = slices.Contains(os.Args, "count-tries")
+var hasReadTimeout = slices.Contains(os.Args, "read-timeout")
+
+// remedies are the options that failfast.go adds, unless build.sh has removed that file for an early release.
+var remedies []redsync.Option
 
 // driver is a Redis client on which redsync runs.
 type driver struct {
@@ -33,23 +38,28 @@ type driver struct {
 	connect func(servers []string) ([]redis.Pool, error)
 }
 
-// redigoDriver works with every release, so a verification uses it unless it needs Sentinel.
+// redigoDriver works with every release, so a verification uses it unless it needs Sentinel or a Cluster.
 var redigoDriver = driver{"Redigo", connectRedigo}
 
 // documentedDriver is the one in redsync's README. goredis.go sets it, unless build.sh has removed that
 // file for a release that predates go-redis 9.
 var documentedDriver = redigoDriver
 
+// needsDiscovery reports whether the client must find the master itself, which Redigo cannot.
+func needsDiscovery() bool {
+	return kit.Backend() == "redis-sentinel" || kit.Backend() == "redis-cluster"
+}
+
 func chooseDriver() driver {
-	if kit.UsesDefaults() || kit.Backend() == "redis-sentinel" {
+	if kit.UsesDefaults() || needsDiscovery() {
 		return documentedDriver
 	}
 	return redigoDriver
 }
 
 func connectRedigo(servers []string) ([]redis.Pool, error) {
-	if kit.Backend() == "redis-sentinel" {
-		return nil, errors.New("this release of redsync cannot use the Sentinel client of go-redis 9")
+	if needsDiscovery() {
+		return nil, errors.New("this release of redsync cannot use the Sentinel and Cluster clients of go-redis 9")
 	}
 	var pools []redis.Pool
 	for _, url := range servers {
@@ -73,6 +83,7 @@ func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 
 	return func(ctx context.Context, attempt kit.Attempt) (*kit.Hold, error) {
 		options := []redsync.Option{redsync.WithExpiry(lease)}
+		options = append(options, remedies...)
 		if countsTries {
 			options = append(options, redsync.WithTries(1+int(attempt.Wait/retryDelay)))
 			ctx = context.Background()
@@ -94,18 +105,24 @@ func start(servers []string, lease time.Duration) (kit.Acquire, error) {
 }
 
 func main() {
-	capabilities := []string{"is_held", "extend", "repeat_release"}
+	capabilities := []string{"is_held", "extend", "repeat_release", "redis_cluster"}
 	if !countsTries {
 		capabilities = append(capabilities, "cancel")
 	}
 	driverName := chooseDriver().name
+	settings := "Defaults"
+	if hasReadTimeout {
+		settings = "ReadTimeout = 500 ms, and otherwise defaults"
+	} else if remedies != nil {
+		settings = "WithFailFast, and otherwise defaults"
+	}
 	kit.Serve(kit.Library{
 		Name:         "redsync",
 		Module:       "github.com/go-redsync/redsync/v4",
 		Settings:     "Mutex with expiry = lease, on " + driverName,
 		Capabilities: capabilities,
 		DefaultLease: defaultLease,
-		DefaultSettings: "Defaults, on " + driverName + ": a waiter tries 32 times, 50 to 250 ms apart; " +
+		DefaultSettings: settings + ", on " + driverName + ": a waiter tries 32 times, 50 to 250 ms apart; " +
 			"the lease is not renewed",
 	}, start)
 }

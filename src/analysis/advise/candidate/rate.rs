@@ -18,7 +18,7 @@ const LOSER_ROUND_TRIPS: f64 = 6.0;
 /// The round trips that the orders of a batch share: two for its read, and four for its transaction.
 const BATCH_ROUND_TRIPS: f64 = 6.0;
 /// With `n` times as many queues, batches are smaller, and their rates fall by `n` to this power. That fits the runs with
-/// 20 products and with 8 processes in `docs/results.md`.
+/// 20 products and with 8 processes in `docs/results/benchmarks.md`.
 const SPLIT_EXPONENT: f64 = 0.25;
 /// The time of a simple statement on loopback.
 const STATEMENT_MS: f64 = 0.1;

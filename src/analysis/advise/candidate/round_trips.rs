@@ -10,6 +10,8 @@ use super::Candidate;
 const BUSY_BUCKETS_MIN: f64 = 6.0;
 /// The service runs this many batches of a sale concurrently.
 const BATCHES_PER_PROCESS: usize = 2;
+/// The usual clients of a comparison fill batches of this size, so no estimate counts on larger ones.
+const COUNTED_BATCH_MAX: u16 = 64;
 
 /// The round trips of one transaction, with those of its front and its lock.
 #[derive(Clone, Copy)]
@@ -77,7 +79,7 @@ impl Candidate<'_> {
         let (batch, per_process) = match trial.batch_max() {
             _ if trial.is_ordinary_batch() => (THREADS as f64, 1),
             ..=1 => (1.0, CONNECTIONS_MAX),
-            size => (size as f64, BATCHES_PER_PROCESS),
+            size => (size.min(COUNTED_BATCH_MAX).into(), BATCHES_PER_PROCESS),
         };
 
         let by_row = (trips.exclusive + own_exclusive) / (batch * self.busy_rows());

@@ -91,7 +91,7 @@ impl Array {
             Workload::Steady => Self::Latency,
             Workload::Crash => Self::Crashes,
             Workload::HolderPause => Self::Pauses,
-            Workload::NodeLoss | Workload::NodeFreeze => Self::Failovers,
+            Workload::Failover(_) => Self::Failovers,
             workload if is_ordinary && !workload.is_load_test() => Self::Ordinary,
             _ if run.libraries().iter().any(|it| it.name == row.name) => Self::Locks,
             _ => Self::Loads,

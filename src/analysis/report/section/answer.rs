@@ -47,7 +47,7 @@ fn in_service(run: &Run) -> Option<Conclusion> {
     Some(headline::with_evidence(run, update, lock, evidence))
 }
 
-/// Says what batching gains over the update, and points to the guides.
+/// Says what batching and a row per unit gain over the update, and points to the guides.
 fn next_steps(run: &Run) -> Text {
     let design = |design| {
         let mut rows = run.ordinary();
@@ -58,6 +58,14 @@ fn next_steps(run: &Run) -> Text {
         && rate(batch) > rate(update)
     {
         sentences.push(text!("answer-batch", rate = format_number(rate(batch))));
+    }
+    if let Some((units, batch)) = design(Design::UNIT_ROWS).zip(design(Design::BATCH)) {
+        let speed = format_number(rate(units));
+        sentences.push(if rate(units) > rate(batch) {
+            text!("answer-unit-rows-lead", rate = speed)
+        } else {
+            text!("answer-unit-rows", rate = speed)
+        });
     }
     sentences.push(text!(
         "answer-guides",

@@ -21,7 +21,7 @@ pub(super) fn table(run: &Run, contenders: Vec<Contender>) -> Table {
         let [_p50, p99] = steady::cells(run, &measured);
         let outage = measured.first().map(|row| decision::crash_cell(run, row));
         let failovers = measured.first().map(|row| locks::failover_cells(run, row));
-        let [node_killed, node_frozen] = failovers.unwrap_or([Cell::Missing, Cell::Missing]);
+        let [node_killed, node_frozen, ..] = failovers.unwrap_or([const { Cell::Missing }; 4]);
         vec![
             Cell::Text(contender.label),
             speed_cell(run, contender.unbatched),

@@ -14,12 +14,19 @@ use crate::run::{Row, Run};
 /// The usual alternatives to a distributed lock.
 const USUAL_STRATEGIES: [StrategyKind; 2] =
     [StrategyKind::DbConditionalUpdate, StrategyKind::RedisLua];
-/// The guide's two recipes, and the lock that they replace.
-const USUAL_DESIGNS: [Design; 3] = [Design::UPDATE_LAST, Design::BATCH, Design::REDIS_LOCK];
+/// The guide's two recipes, their best-known rival, and the lock that they replace.
+const USUAL_DESIGNS: [Design; 4] = [
+    Design::UPDATE_LAST,
+    Design::BATCH,
+    Design::UNIT_ROWS,
+    Design::REDIS_LOCK,
+];
 
 /// One design, with its measurements under the summary's condition.
 pub(super) struct Contender<'a> {
     pub label: Text,
+    /// Any row of the design, whether or not it has a rate.
+    pub row: &'a Row,
     pub group: Group,
     pub unbatched: Option<&'a Row>,
     pub batched: Option<&'a Row>,
@@ -35,9 +42,15 @@ pub(super) enum Group {
     Control,
 }
 
-/// Returns the designs of a run whose strategies were named. Of a whole run, it returns the locks,
+/// The designs of a run, split by whether its first chart has them.
+pub(super) struct Contenders<'a> {
+    pub featured: Vec<Contender<'a>>,
+    pub others: Vec<Contender<'a>>,
+}
+
+/// Features every design of a run whose strategies were named. Of a whole run, it features the locks,
 /// their usual alternatives, the `recommended` design and any other with a latency.
-pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Contender<'a>> {
+pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Contenders<'a> {
     let designs = ordinary::fastest_first(run).into_iter();
     let designs =
         designs.map(|(row, measured)| own_code(measured, ordinary::design_safety(run, row)));
@@ -48,13 +61,14 @@ pub(super) fn contenders<'a>(run: &'a Run, recommended: Option<&Row>) -> Vec<Con
     let mut contenders = Vec::from_iter(designs.chain(libraries));
     contenders.extend(entries(run).iter().map(|entry| service(run, entry)));
     contenders.sort_by_key(|it| it.group);
-    if run.is_comparison() && run.plan.strategies.is_empty() {
-        contenders.retain(|contender| {
-            let mut rows = contender.rows();
-            contender.group == Group::Control || rows.any(|row| is_usual(run, row, recommended))
-        });
-    }
-    contenders
+    let is_whole_run = run.is_comparison() && run.plan.strategies.is_empty();
+    let (featured, others) = contenders.into_iter().partition(|contender| {
+        let mut rows = contender.rows();
+        !is_whole_run
+            || contender.group == Group::Control
+            || rows.any(|row| is_usual(run, row, recommended))
+    });
+    Contenders { featured, others }
 }
 
 fn is_usual(run: &Run, row: &Row, recommended: Option<&Row>) -> bool {
@@ -76,6 +90,7 @@ fn own_code(row: &Row, safety: Cell) -> Contender<'_> {
     let measured = Some(row).filter(|row| row.failure().is_none());
     Contender {
         label: row.design_label(),
+        row,
         group: Group::OwnCode,
         unbatched: measured.filter(|row| !row.is_batched()),
         batched: measured.filter(|row| row.is_batched()),
@@ -100,6 +115,7 @@ fn service<'a>(run: &'a Run, entry: &Entry<'a>) -> Contender<'a> {
             ),
             _ => label(entry.rows[0]),
         },
+        row: entry.rows[0],
         group,
         unbatched: entry.row(Field::Unbatched, condition),
         batched: entry.row(Field::Batched, condition),

@@ -15,7 +15,7 @@ pub(super) use self::faults::failover_cells;
 use super::decision::crash_cell;
 use super::ordinary::checks_cell;
 use super::rates::rate;
-use super::{distinct, headline, setup, steady};
+use super::{headline, setup, steady};
 use crate::by_id;
 use crate::run::{Condition, Row, Run};
 
@@ -29,7 +29,6 @@ pub(super) fn conclusions(run: &Run) -> Vec<Conclusion> {
     notes.extend(faults::notes(run));
     notes.push(text!("locks-server-load-note"));
     notes.extend(lease_note(run));
-    notes.extend(library_notes(run));
     let have_passed = (have_all_passed(run) && !run.is_partial()).then(|| text!("locks-passed"));
     let tables = Conclusion {
         tables: vec![main_table(run), details_table(run)],
@@ -153,7 +152,7 @@ fn main_table(run: &Run) -> Table {
             Some(_) => Cell::Missing,
             None => cell,
         };
-        let [node_killed, node_frozen] = failover_cells(run, row);
+        let [node_killed, node_frozen, cluster_killed, cluster_frozen] = failover_cells(run, row);
         vec![
             Cell::Text(row.design_label()),
             unless_failed(rate_cell(run, row)),
@@ -161,6 +160,8 @@ fn main_table(run: &Run) -> Table {
             crash_cell(run, row),
             node_killed,
             node_frozen,
+            cluster_killed,
+            cluster_frozen,
             faults::pause_cell(run, row),
             faults::two_holders_cell(run, row),
             lease_cell(run, row),
@@ -179,6 +180,8 @@ fn main_table(run: &Run) -> Table {
         text!("locks-process-killed"),
         text!("locks-node-killed"),
         text!("locks-node-frozen"),
+        text!("locks-cluster-killed"),
+        text!("locks-cluster-frozen"),
         text!("locks-pause"),
         text!("locks-two-holders"),
         text!("locks-lease"),
@@ -256,33 +259,6 @@ fn method(run: &Run) -> Text {
         sentences.push(text!("summary-processor-bound"));
     }
     Text::Sentences(sentences)
-}
-
-/// States the name, the version and the settings that the adapters have reported, once for the rows
-/// that share them.
-fn library_notes(run: &Run) -> Vec<Text> {
-    let describe = |row: &Row| {
-        let facts = run.library_facts(row)?;
-        let name = format!("{} {}", facts.name, facts.version);
-        Some(
-            Vec::from_iter(
-                [name, facts.settings]
-                    .into_iter()
-                    .filter(|it| !it.is_empty()),
-            )
-            .join(". "),
-        )
-    };
-    let rows = run.libraries();
-    let descriptions = distinct(rows.iter().filter_map(|row| describe(row)));
-    let note = |description: String| {
-        let alike = rows
-            .iter()
-            .filter(|row| describe(row).as_ref() == Some(&description));
-        let labels = Text::list(alike.map(|row| row.design_label()));
-        text!("labelled", label = labels, content = description)
-    };
-    descriptions.into_iter().map(note).collect()
 }
 
 /// Lists the rows that each row is significantly faster than.

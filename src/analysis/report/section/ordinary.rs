@@ -8,7 +8,6 @@ use flashlock_trial::metrics::lock_faults::SECOND_HOLDERS;
 use flashlock_trial::ordinary::FLAG_LIFETIME;
 
 use super::decision::rate_cell;
-use super::explanation::{JAVA_DIRECTORY, description, java_methods};
 use super::rates::{bars, chart_title, rate, round_trips_cell};
 use super::{distinct, setup};
 use crate::by_id;
@@ -48,24 +47,6 @@ pub(super) fn section(run: &Run) -> Option<Section> {
         }),
         ..Section::new(text!("ordinary-title"), Text::Sentences(note), table)
     })
-}
-
-/// Explains each design, and names its methods in the Java reference shop.
-pub(super) fn designs(run: &Run) -> Option<Section> {
-    run.ordinary().next()?;
-    let rows = run.ordinary().map(|row| {
-        vec![
-            Cell::Text(row.design_label()),
-            Cell::Text(description(row)),
-            Cell::list(Vec::from_iter(java_methods(&row.trial))),
-        ]
-    });
-    let table = Table::new(
-        [text!("decision-mechanism"), text!("ordinary-method")],
-        rows,
-    );
-    let note = text!("ordinary-note", file = JAVA_DIRECTORY);
-    Some(Section::new(text!("ordinary-designs"), note, table))
 }
 
 /// Tells the unsafe design `lua` from the safe ones with similar names, if the run has it.

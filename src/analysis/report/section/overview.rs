@@ -11,6 +11,7 @@ use flashlock_trial::metrics::steady::{P50, P99};
 use super::condition::titled;
 use super::decision::{self, worst_stall};
 use super::entry::{Entry, entries, label};
+use super::explanation::JAVA_DIRECTORY;
 use super::rates::{bars, chart_title, is_open_loop, orders_cell, refusals_cell, speed_cell};
 use super::{notes, ordinary, setup, steady};
 use crate::advise::Field;
@@ -83,7 +84,10 @@ fn legend(run: &Run, tables: &[Table], entries: &[Entry]) -> Vec<Text> {
     }
     notes.extend(decision::other_condition(run));
     notes.extend(worst_stall(run).filter(|_| has_pauses));
-    notes.extend(run.ordinary().next().map(|_| text!("summary-ordinary")));
+    if run.ordinary().next().is_some() {
+        let settings = text!("ordinary-note", file = JAVA_DIRECTORY);
+        notes.push(Text::Sentences(vec![text!("summary-ordinary"), settings]));
+    }
     notes.extend(ordinary::survival_note(cells()));
     notes.extend(ordinary::lua_note(run));
 

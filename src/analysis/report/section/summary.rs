@@ -4,11 +4,11 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Conclusion, Summary};
 use flashlock_trial::check::Verdict;
 
-use super::contender::{Contender, contenders};
+use super::contender::{Contenders, contenders};
 use super::decision::{self, shortlist};
 use super::{
-    LISTED_MAX, answer, brief, faults, first_chart, inconclusive, locks, map, missing, notes,
-    overview, own_sale, setup,
+    LISTED_MAX, answer, brief, faults, first_chart, inconclusive, legend, locks, map, missing,
+    notes, overview, own_sale, setup,
 };
 use crate::advise::{Field, MapCell, Ranking, missing_replication, most_named};
 use crate::requirements::Requirements;
@@ -61,11 +61,12 @@ pub(super) fn one_screen(run: &Run, cells: &[MapCell], dir: &str) -> Option<Summ
     }
     let mut summary = summary(run, cells, dir);
     summary.conclusions.truncate(1);
+    summary.conclusions[0].tables.clear();
     if !run.libraries().is_empty() && !run.has_only_locks() && !run.is_partial() {
         summary.conclusions.push(locks::answer(run));
     }
 
-    let table = brief::table(run, featured(run, cells));
+    let table = brief::table(run, contenders_of(run, cells).featured);
     // Every library is a row that the reader has asked for.
     let lines_max = if table.rows.len() <= WHOLE_ROWS_MAX || !run.plan.locks.is_empty() {
         usize::MAX
@@ -85,7 +86,7 @@ fn has_only_faults(run: &Run) -> bool {
     run.results().is_empty() && !run.faults().is_empty()
 }
 
-fn featured<'a>(run: &'a Run, cells: &[MapCell]) -> Vec<Contender<'a>> {
+fn contenders_of<'a>(run: &'a Run, cells: &[MapCell]) -> Contenders<'a> {
     contenders(run, most_named(cells).last().map(|cell| cell.design))
 }
 
@@ -101,7 +102,9 @@ fn of_faults(run: &Run) -> Summary {
 fn of_locks(run: &Run) -> Summary {
     let mut conclusions = locks::conclusions(run);
     if let Some(answer) = conclusions.first_mut() {
-        answer.chart = first_chart::chart(run, &featured(run, &[]));
+        let featured = contenders_of(run, &[]).featured;
+        answer.chart = first_chart::chart(run, &featured);
+        answer.tables.push(legend::table(run, &featured));
     }
     Summary {
         alert: None,
@@ -128,7 +131,10 @@ fn of_comparison(run: &Run, cells: &[MapCell]) -> Summary {
     };
     let mut conclusions = vec![opening, overview::conclusion(run)];
     conclusions.extend((!cells.is_empty()).then(|| map::conclusion(run, cells)));
-    conclusions[0].chart = first_chart::chart(run, &featured(run, cells));
+    let Contenders { featured, others } = contenders_of(run, cells);
+    conclusions[0].chart = first_chart::chart(run, &featured);
+    conclusions[0].tables.push(legend::table(run, &featured));
+    conclusions[1].tables.push(legend::table(run, &others));
     conclusions.extend(decision::conclusion(run));
     conclusions.extend(locks::conclusions(run));
     Summary {

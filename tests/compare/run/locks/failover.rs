@@ -7,10 +7,15 @@ mod alone {
     #[test]
     fn every_library_meets_a_killed_and_a_frozen_node() {
         let stuck = tempfile::tempdir().unwrap();
+        let votes = tempfile::tempdir().unwrap();
         let own = own_adapter();
+        let after_split_vote = format!(
+            "sh tests/compare/split_vote.sh '{}' {own}",
+            votes.path().display()
+        );
         let run = Comparison::run(
             &[
-                ["on-redis", "redis", &own],
+                ["on-redis", "redis", &after_split_vote],
                 ["on-redlock", "redlock", &own],
                 ["on-zookeeper", "zookeeper", &own],
                 ["on-etcd", "etcd", &own],
@@ -29,7 +34,7 @@ mod alone {
 
         // The servers need this long to replace a node, whatever their clients do.
         for (label, killed_ms, frozen_ms) in [
-            ("on-redis", 4000.0, 4000.0),
+            ("on-redis", 29_000.0, 29_000.0),
             ("on-redlock", 0.0, 0.0),
             ("on-zookeeper", 100.0, 5000.0),
             ("on-etcd", 500.0, 500.0),
@@ -47,6 +52,19 @@ mod alone {
             }
         }
 
+        // The trial without a new master was repeated.
+        assert!(run.row("failovers", "on-redis, node killed")["trials"].as_u64() >= Some(2));
+
+        // Only a lock on a single master moves to a Redis Cluster, whose default timeout is 15 s.
+        for fault in ["killed", "frozen"] {
+            let name = format!("on-redis, Cluster master {fault}");
+            let figure = |metric| run.figure("failovers", &name, metric);
+            assert_eq!(figure("confirmed_faults"), 1.0, "{name}");
+            assert_eq!(figure("not_resumed"), 0.0, "{name}");
+            assert!(figure("outage_min_ms") > 14_000.0, "{name}");
+        }
+        assert_eq!(run.report["failovers"].as_array().unwrap().len(), 5 * 2 + 2);
+
         // An error or a blocked call is the library's result.
         assert_eq!(run.row("locks", "stuck")["verdict"], "ok");
         for fault in ["killed", "frozen"] {
@@ -57,6 +75,8 @@ mod alone {
         let report = run.read("report.md");
         for text in [
             "Outage, node frozen (s)",
+            "Outage, Cluster master killed (s)",
+            "Every server has its default timeouts",
             "no recovery",
             "no node",
             "No failover gave a lock to two holders",
@@ -85,8 +105,8 @@ mod alone {
         let finished = flashlock(&["report", run.path()]);
         assert_eq!(finished.code, Some(0), "{}", finished.output);
         let report = run.read("report.md");
-        let row = report.lines().find(|it| it.starts_with("| on-redlock "));
-        assert!(row.unwrap().contains("! yes"), "{report}");
+        let mut rows = report.lines().filter(|it| it.starts_with("| on-redlock "));
+        assert!(rows.any(|it| it.contains("! yes")), "{report}");
         assert!(report.contains("are a limit of that server"), "{report}");
     }
 }

@@ -2,13 +2,13 @@
 
 use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, Status, format_number};
+use flashlock_service::domain::strategy::Server;
 use flashlock_trial::check::Verdict;
-use flashlock_trial::definition::{Subject, Workload};
+use flashlock_trial::definition::{Failover, Subject, Workload};
 use flashlock_trial::metrics::lock_faults::{
     BUYERS_PER_S, CONFIRMED_FAULTS, LAST_FAILURE, NOT_RESUMED, OUTAGE_MAX, OUTAGE_MIN,
     SECOND_HOLDERS, SERVED_WITHOUT_RECOVERY, STALE_TOKENS,
 };
-use flashlock_trial::topology::SENTINEL_DETECTION;
 
 use crate::report::section::rates::{Extremes, extremes};
 use crate::run::{Row, Run};
@@ -16,16 +16,18 @@ use crate::run::{Row, Run};
 /// Buyers who fail for this much longer than the outage show that a sale has recovered only in part.
 const PARTIAL_RECOVERY_MS: f64 = 5000.0;
 
-/// The failures of a node, in the order of their columns.
-const FAILOVERS: [Workload; 2] = [Workload::NodeLoss, Workload::NodeFreeze];
-
-/// Returns the outages of `row` after a node was killed, and after one froze.
-pub(in crate::report::section) fn failover_cells(run: &Run, row: &Row) -> [Cell; 2] {
-    FAILOVERS.map(|workload| {
-        let has_failovers = run.rows_with(workload.clone()).next().is_some();
+/// Returns the outages of `row` after each kind of failover.
+pub(in crate::report::section) fn failover_cells(run: &Run, row: &Row) -> [Cell; 4] {
+    Failover::ALL.map(|failover| {
+        let workload = Workload::Failover(failover);
+        let is_in_run = run.rows_with(workload.clone()).next().is_some();
         match run.with_workload(row, workload) {
             Some(trials) => failover_cell(trials),
-            None if has_failovers && row.failure().is_none() => without_failover(row),
+            None if !is_in_run || row.failure().is_some() => Cell::Missing,
+            None if !failover.is_on_redis_cluster => without_failover(row),
+            None if row.trial.server() == Some(Server::Redis) => {
+                Cell::Text(text!("locks-not-tested"))
+            }
             None => Cell::Missing,
         }
     })
@@ -129,9 +131,9 @@ pub(super) fn summary(run: &Run, locks: &[&Row]) -> Vec<Text> {
 
     sentences.extend(pause_summary(run, locks));
 
-    for (workload, event) in std::iter::zip(FAILOVERS, failover_events()) {
+    for (failover, event) in std::iter::zip(Failover::ALL, failover_events()) {
         let longest_s = |row: &Row| {
-            let trials = run.with_workload(row, workload.clone())?;
+            let trials = run.with_workload(row, Workload::Failover(failover))?;
             Some(trials.figure(OUTAGE_MAX)? / 1e3)
         };
         let finite_s = |row: &Row| longest_s(row).filter(|it| it.is_finite());
@@ -169,8 +171,14 @@ fn pause_summary(run: &Run, locks: &[&Row]) -> Option<Text> {
     (lost > 0).then(|| text!("locks-pause-summary", count = lost, locks = pauses.len()))
 }
 
-fn failover_events() -> [Text; 2] {
-    [text!("locks-event-killed"), text!("locks-event-frozen")]
+/// Describes each of [`Failover::ALL`].
+fn failover_events() -> [Text; 4] {
+    [
+        text!("locks-event-killed"),
+        text!("locks-event-frozen"),
+        text!("locks-event-cluster-killed"),
+        text!("locks-event-cluster-frozen"),
+    ]
 }
 
 /// Gives the method and the conditions of the faults that the run had, and names the option for the others.
@@ -180,32 +188,34 @@ pub(super) fn notes(run: &Run) -> Vec<Text> {
         Some(_) => text!("locks-pause-note"),
         None => text!("locks-pause-not-run"),
     });
-    let Some(repeats) = run.rows_with(Workload::NodeLoss).map(|it| it.trials).max() else {
+    let libraries = run.libraries();
+    let failovers = Vec::from_iter(libraries.iter().flat_map(|row| failovers_of(run, row)));
+    let Some(repeats) = failovers.iter().map(|it| count(it, CONFIRMED_FAULTS)).max() else {
         notes.extend((!run.is_replicated()).then(|| text!("locks-failover-not-run")));
         return notes;
     };
-    notes.push(text!(
-        "locks-failover-note",
-        count = repeats,
-        rate = BUYERS_PER_S,
-        detection = SENTINEL_DETECTION.as_secs()
-    ));
+    let method = text!("locks-failover-note", count = repeats, rate = BUYERS_PER_S);
+    let timeouts = if run.plan.has_default_sentinels {
+        text!("locks-default-timeouts")
+    } else {
+        text!("locks-short-sentinel-timeouts")
+    };
+    notes.push(Text::Sentences(vec![method, timeouts]));
 
-    let libraries = run.libraries();
     let mut rows = libraries.iter();
     notes.push(if rows.any(|it| had_two_holders(run, it) == Some(true)) {
         text!("locks-two-holders-note")
     } else {
         text!("locks-no-two-holders-note")
     });
-    for trials in libraries.into_iter().flat_map(|row| failovers_of(run, row)) {
-        notes.extend(caveats(trials));
+    for trials in failovers {
+        notes.extend(caveats(trials, repeats));
     }
     notes
 }
 
-/// Returns what the outage of `trials` does not show.
-fn caveats(trials: &Row) -> Vec<Text> {
+/// Returns what the outage of `trials` does not show. Other rows had up to `repeats` confirmed faults.
+fn caveats(trials: &Row, repeats: usize) -> Vec<Text> {
     let row = || trials.label();
     let mut caveats = Vec::new();
     if let Some((last_ms, outage_ms)) = trials.figure(LAST_FAILURE).zip(trials.figure(OUTAGE_MAX))
@@ -233,7 +243,7 @@ fn caveats(trials: &Row) -> Vec<Text> {
         caveats.push(text!("locks-stale-tokens", row = row()));
     }
     let confirmed = count(trials, CONFIRMED_FAULTS);
-    if confirmed < trials.trials && trials.failure().is_none() {
+    if confirmed < repeats.max(1) && trials.failure().is_none() {
         caveats.push(text!(
             "locks-unconfirmed-note",
             row = row(),
