@@ -10,27 +10,24 @@ COMPARE_RUN ?= run/results/compare
 MYSQL_RUN ?= run/results/mysql
 REPLICATED_RUN ?= run/results/replicated
 REPLICATED_MYSQL_RUN ?= run/results/replicated-mysql
-MODEL_RUN ?= run/results/model
-SALE_RUN ?= run/results/sale
-BATCHED_SALE_RUN ?= run/results/batched-sale
+STATEMENTS_RUN ?= run/results/statements
 FAULTS_RUN ?= run/results/faults
 INCIDENTS_RUN ?= run/results/incidents
 LOCKS_RUN ?= run/results/locks
-LOCKS_MYSQL_RUN ?= run/results/locks-mysql
 LIBRARIES_RUN ?= run/results/libraries
 
 .PHONY: help compare faults bench test check lint-python peers soak lab deps lint-js
-.PHONY: servers test-topologies release results results-compare results-mysql results-replicated results-replicated-mysql results-model results-sale results-faults
+.PHONY: servers test-topologies release results results-compare results-mysql results-replicated results-replicated-mysql results-statements results-faults
 .PHONY: demo browser test-browser test-quick test-install mysql dist test-dist
 
 help:
 	@echo 'make demo      Race strategies and break locks in a browser'
-	@echo 'make compare   Install the servers that the run needs, build, and compare ten designs (five minutes after the build)'
+	@echo 'make compare   Install the servers that the run needs, build, and compare eleven designs (five minutes after the build)'
 	@echo 'make compare-libraries'
 	@echo '               Compare Redisson, Curator, other lock libraries and ours (needs Maven and Go; LOCKS="redisson curator" selects)'
 	@echo 'make faults    Inject faults during a purchase and check for overselling'
 	@echo 'make dist      Build a tarball and a Debian package in target/dist'
-	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -replicated-mysql, -model, -sale, -locks, -locks-mysql, -faults and the next two'
+	@echo 'make results   Regenerate docs/results: results-compare, -mysql, -replicated, -replicated-mysql, -statements, -locks, -faults and the next two'
 	@echo 'make results-incidents'
 	@echo '               Reproduce the incidents, and regenerate docs/results/incidents.md'
 	@echo 'make results-libraries'
@@ -103,10 +100,8 @@ results: release
 	$(MAKE) -o release results-mysql
 	$(MAKE) -o release results-replicated
 	$(MAKE) -o release results-replicated-mysql
-	$(MAKE) -o release results-model
-	$(MAKE) -o release results-sale
+	$(MAKE) -o release results-statements
 	$(MAKE) -o release results-locks
-	$(MAKE) -o release results-locks-mysql
 	$(MAKE) -o release results-faults
 	$(MAKE) -o release results-incidents
 	$(MAKE) -o release results-libraries
@@ -132,38 +127,25 @@ results-mysql: mysql release
 results-replicated: release
 	$(call publish,replicated,$(REPLICATED_RUN),compare --replicated)
 
-# Most readers of `advise` have this deployment, so it measures every design that could hold their sale.
+# Most readers of `advise` have this deployment, so it measures every design that could hold their sale, and a lock.
 CANDIDATES := update-first,update-last,read-first,batch,buckets,unit-rows,read-buckets,flag-buckets,lua-gate,lua-buckets
-REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATES)
+REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATES),redis-lock
 results-replicated-mysql: mysql release
 	$(call publish,replicated-mysql,$(REPLICATED_MYSQL_RUN),compare $(REPLICATED_MYSQL_OPTIONS))
 
-# The model is tested on the rows of the standard profile, without its further stages.
-MODEL_STRATEGIES := db-conditional-update,db-for-update,db-version,db-advisory,db-buckets,redis-lua,redis-watch
-MODEL_LOCKS := redis-set-nx,redlock,rslock,zookeeper,etcd,db-unique-insert
-MODEL_ROWS := --strategies $(MODEL_STRATEGIES),$(MODEL_LOCKS) --ordinary $(CANDIDATES),for-update,version,redis-lock,lua
-MODEL_OPTIONS := $(MODEL_ROWS) --vary rtt_ms=1,2,3,5 --batch-max 1 --booking sync --guards fence --stock 20 $(ALL_BLOCKS)
-results-model: release
-	$(call publish,model,$(MODEL_RUN),compare $(MODEL_OPTIONS))
+# This shows where batching stops winning.
+STATEMENTS_ROWS := --strategies db-conditional-update --batch-max 1 --ordinary update-last,unit-rows,buckets,redis-lock,batch
+STATEMENTS_OPTIONS := --replicated --database mysql --extra-statements 5 $(STATEMENTS_ROWS) --blocks 10 --latency-rate 0
+results-statements: mysql release
+	$(call publish,statements,$(STATEMENTS_RUN),compare $(STATEMENTS_OPTIONS))
 
-results-sale: mysql release
-	$(call publish,sale,$(SALE_RUN),compare --requirements examples/sale.toml)
-	$(call publish,batched-sale,$(BATCHED_SALE_RUN),compare --requirements examples/batched-sale.toml)
-
-# Usage: $(call publish_locks,NAME,RUN,OPTIONS). The rate is fixed, so that all runs have comparable latencies.
-define publish_locks
-	bash docs/results/publish.sh --check
-	$(RM) -r $(filter run/results/$1,$2)
-	$(MAKE) -o release compare-libraries ARGS='--latency-rate 25 $3 --out $2 $(ARGS)'
-	bash docs/results/publish.sh target/release/flashlock $1=$2
-endef
-
-.PHONY: results-locks results-locks-mysql
+# The rate is fixed, so that all runs have comparable latencies.
+.PHONY: results-locks
 results-locks: release
-	$(call publish_locks,locks,$(LOCKS_RUN),--replicated)
-
-results-locks-mysql: release
-	$(call publish_locks,locks-mysql,$(LOCKS_MYSQL_RUN),--database mysql)
+	bash docs/results/publish.sh --check
+	$(RM) -r $(filter run/results/locks,$(LOCKS_RUN))
+	$(MAKE) -o release compare-libraries ARGS='--replicated --latency-rate 25 --out $(LOCKS_RUN) $(ARGS)'
+	bash docs/results/publish.sh target/release/flashlock locks=$(LOCKS_RUN)
 
 results-faults: release
 	$(call publish,faults,$(FAULTS_RUN),faults --profile full)
@@ -247,7 +229,7 @@ test-installer:
 	bash tests/installer.sh
 
 lint-shell:
-	shellcheck --external-sources .ci/phase .ci/prepare .ci/release .ci/run benches/*.sh scripts/*.sh tests/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
+	shellcheck --external-sources .ci/phase .ci/prepare .ci/release .ci/run benches/*.sh scripts/*.sh tests/*.sh tests/compare/*.sh tests/dist/*.sh tests/service/java_shop/*.sh docs/results/rates.sh
 
 .PHONY: openapi
 openapi:
@@ -289,8 +271,8 @@ MYPY := PYTHONPATH=target/mypy python3 -m mypy --strict --ignore-missing-imports
 lint-python:
 	@[ -x target/ruff/bin/ruff ] || $(PIP_INSTALL) target/ruff 'ruff==0.17.*'
 	@[ -d target/mypy/mypy ] || $(PIP_INSTALL) target/mypy 'mypy==2.5.*'
-	target/ruff/bin/ruff check --no-cache --target-version py315 --exclude packages examples/adapters examples/shops tests
-	$(MYPY) examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py
+	target/ruff/bin/ruff check --no-cache --target-version py315 --exclude packages docs/results examples/adapters examples/shops tests
+	$(MYPY) docs/results/*.py examples/adapters/*.py examples/adapters/reproductions/*.py tests/verify/*.py
 	for shop in examples/shops/*/; do set -- $$shop*.py; [ ! -e $$1 ] || $(MYPY) "$$@" || exit; done
 
 JS_TOOLS := target/eslint/node_modules/.bin

@@ -423,15 +423,11 @@ fn the_results_have_the_figures_and_the_chart_of_the_published_libraries() {
         assert!(charted.windows(3).any(|it| it == bars), "{bars:?}");
     }
 
-    let on_mysql = read("docs/results/locks-mysql/report.md");
     let sentence = page
         .lines()
         .find(|it| it.contains("as fast as Redisson"))
         .unwrap();
-    for ratio in [&report, &on_mysql]
-        .map(|it| ratios_of_the_update(it))
-        .as_flattened()
-    {
+    for ratio in ratios_of_the_update(&report) {
         let mut words = sentence.split(' ').map(|it| it.trim_end_matches('.'));
         assert!(words.any(|word| word == ratio), "{ratio}");
     }

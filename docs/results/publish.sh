@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Publishes the reports of runs in the directory of this script, without their journals.
+# Publishes the reports of runs in the directory of this script, without their journals, and writes their
+# figures into the built-in rates, the results page and the READMEs.
 # Usage: publish.sh FLASHLOCK NAME=RUN...
 #        publish.sh --check    only check that nothing but generated results has changed
 set -euo pipefail
 
-changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results' \
+changes=$(git -C "$(dirname "$0")" status --porcelain -uno -- :/ ':/!docs/results*' ':/!README*' \
   ':/!src/analysis/run/published.json' ':/!src/service/domain/strategy/published.json')
 if [ -n "$changes" ]; then
   printf 'A published result names its commit, so commit these changes first:\n%s\n' "$changes" >&2
@@ -32,7 +33,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 
-# Usage: prepare NAME RUN JSON_FILE
+# Usage: prepare NAME RUN
 prepare() {
   # A report quotes its directory, so it is built under a name that is the same on every machine.
   local run=run/results/$1
@@ -54,13 +55,13 @@ prepare() {
 
   # The padding that aligns table columns is most of the file.
   sed -E '/^\|/ { s/ +/ /g; s/-{4,}/---/g; }' "$run/report.md" |
-    awk -v json="$3" -f "$destination/shorten.awk" >"$1/report.md"
-  jq -c . "$run/$3" >"$1/$3"
-  cp -r "$run/charts" "$1"
+    awk -f "$destination/shorten.awk" >"$1/report.md"
+  jq -c . "$run/report.json" >"$1/report.json"
+  cp -r "$run"/{charts,report.csv,report.html} "$1"
 }
 
 for name in "${!runs[@]}"; do
-  prepare "$name" "${runs[$name]}" "$([ "$name" = faults ] && echo faults.json || echo report.json)"
+  prepare "$name" "${runs[$name]}"
 done
 
 for name in "${!runs[@]}"; do
@@ -68,3 +69,4 @@ for name in "${!runs[@]}"; do
   cp -r "$name" "$destination"
 done
 bash "$destination/rates.sh"
+python3 "$destination/tables.py"

@@ -12,7 +12,7 @@ use crate::{program, server};
 /// Prints the uncommitted changes if the directory is in a checkout of `$COMMIT`, and so of flashlock.
 /// Publishing a run changes the files that are left out.
 const CHANGES: &str = r#"[[ $(git rev-parse HEAD) = "$COMMIT"* ]] &&
-    git status --porcelain -uno -- :/ ':/!docs/results' ':/!src/analysis/run/published.json' \
+    git status --porcelain -uno -- :/ ':/!docs/results*' ':/!README*' ':/!src/analysis/run/published.json' \
         ':/!src/service/domain/strategy/published.json'"#;
 
 /// Returns the section `machine` of the run in `out`.

@@ -429,7 +429,7 @@ fn the_results_of_one_sale_are_no_evidence_for_another() {
         flashlock(&[
             "advise",
             "--run",
-            "docs/results/sale",
+            "tests/fixtures/2a7f1a9/own-sale.json",
             "--requirements",
             file,
         ])

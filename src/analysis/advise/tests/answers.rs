@@ -188,7 +188,7 @@ fn more_products_or_processes_make_batches_smaller() {
             .refusals_per_s()
             .unwrap()
     };
-    // These shares are those of `docs/results.md`.
+    // These shares are those of `docs/results/benchmarks.md`.
     for (option, measured) in [("skus = 20", 0.50), ("processes = 8", 0.64)] {
         let share = refusals(option) / refusals("skus = 1");
         assert!((share - measured).abs() < 0.1, "{option}: {share}");

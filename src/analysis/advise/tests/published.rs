@@ -7,13 +7,7 @@ use rand::seq::IndexedRandom;
 use super::*;
 use crate::run::THROUGHPUT;
 
-const COMPARISONS: [&str; 5] = [
-    "compare",
-    "mysql",
-    "replicated",
-    "replicated-mysql",
-    "model",
-];
+const COMPARISONS: [&str; 4] = ["compare", "mysql", "replicated", "replicated-mysql"];
 const CASES: usize = 12;
 
 fn published(name: &str) -> Run {
