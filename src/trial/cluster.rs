@@ -3,7 +3,7 @@
 use flashlock_lab::server::{etcd, redis, zookeeper};
 use flashlock_lab::{LabError, Node, partition};
 
-use crate::metrics::outage::Failure;
+use crate::definition::Failure;
 
 const MASTER_ADDRESS: &str =
     "redis-cli -h $IP -p $SENTINEL_PORT sentinel get-master-addr-by-name flashlock | head -n 1";

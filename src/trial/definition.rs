@@ -24,7 +24,7 @@ pub use self::subject::{COMPARED_BATCH_MAX, Configuration, Listing, Subject, Tra
 pub use self::target::{Target, TargetOptions};
 pub use self::trial::{Complexity, Conditions, Trial};
 pub use self::variant::Variant;
-pub use self::workload::{Failover, Load, Purpose, Workload};
+pub use self::workload::{Failover, Failure, Load, Purpose, Workload};
 
 /// The negative control, which sells without a lock. If it does not oversell, the
 /// workload exposes no races and the run is not valid.

@@ -3,8 +3,7 @@
 use flashlock_document::format_number;
 use flashlock_document::text::{Text, text};
 use flashlock_service::domain::activity::Booking;
-use flashlock_trial::definition::{COMPARED_BATCH_MAX, Purpose, Subject, Workload};
-use flashlock_trial::metrics::outage::Failure;
+use flashlock_trial::definition::{COMPARED_BATCH_MAX, Failure, Purpose, Subject, Workload};
 
 use super::fault::Expectation;
 use super::row::Row;

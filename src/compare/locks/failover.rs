@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use flashlock_lab::LabError;
 use flashlock_trial::cluster::{self, Cluster};
-use flashlock_trial::definition::Failover;
+use flashlock_trial::definition::{Failover, Failure};
 use flashlock_trial::driver::{Buyer, Driver, Schedule};
 use flashlock_trial::history::History;
 use flashlock_trial::journal::{Event, EventKind, now};
 use flashlock_trial::lifecycle::{Effect, Experiment, HARNESS, Observation, Scenario};
 use flashlock_trial::metrics::lock_faults::has_resumed;
-use flashlock_trial::metrics::outage::{Failure, LEAD_IN};
+use flashlock_trial::metrics::outage::LEAD_IN;
 use flashlock_trial::record::Record;
 use flashlock_trial::services::Purchase;
 use flashlock_trial::testbed::Testbed;

@@ -7,10 +7,9 @@ use flashlock_service::domain::activity::{Booking, Guard};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Arrivals, Conditions, Configuration, Failover, Load, Parameter, Purpose, Subject, Trial,
-    Workload,
+    Arrivals, Conditions, Configuration, Failover, Failure, Load, Parameter, Purpose, Subject,
+    Trial, Workload,
 };
-use crate::metrics::outage::Failure;
 
 // The values of `load_percent` that mark a workload, and are not shares of a capacity.
 const SATURATION_MARK: u8 = 100;

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use super::Arrivals;
-use crate::metrics::outage::Failure;
 
 /// The size of a sale, and how its buyers arrive.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -64,6 +63,15 @@ pub enum Purpose {
     MapCheck,
     /// It is the reader's own sale.
     Own,
+}
+
+/// How a process or a node fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failure {
+    /// Its connections close, so its peers notice immediately.
+    Killed,
+    /// It goes silent, as a lost machine does, so its peers need a timeout.
+    Frozen,
 }
 
 /// Which node fails, and how.

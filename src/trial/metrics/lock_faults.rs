@@ -2,8 +2,7 @@
 //!
 //! A trial counts only if its fault was confirmed.
 
-use super::outage::Failure;
-use crate::definition::{Arrivals, Failover, Load, Trial, UNLIMITED_STOCK, Workload};
+use crate::definition::{Arrivals, Failover, Failure, Load, Trial, UNLIMITED_STOCK, Workload};
 use crate::history::History;
 use crate::holds::{holds_by_lock, overlaps, overtaking};
 use crate::impact::struck;

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use crate::definition::{Trial, Workload};
+use crate::definition::{Failure, Trial, Workload};
 use crate::history::History;
 use crate::impact::struck;
 use crate::journal::Answer::{Booked, SoldOut};
@@ -19,15 +19,6 @@ pub const FAILED_BUYERS: &str = "failed_buyers_percent";
 pub const LEAD_IN: Duration = Duration::from_secs(2);
 pub(crate) const PROCESS_FREEZE_NAME: &str = "process_freeze";
 pub(crate) const NODE_FREEZE_NAME: &str = "node_freeze";
-
-/// How a process or a node fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
-    /// Its connections close, so its peers notice immediately.
-    Killed,
-    /// It goes silent, as a lost machine does, so its peers need a timeout.
-    Frozen,
-}
 
 impl Failure {
     /// Returns the failure in the trial of an outage, whose `fault` starts with the fault's name.

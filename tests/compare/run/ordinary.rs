@@ -150,13 +150,13 @@ fn a_readers_own_sale_runs_with_ordinary_transactions() {
         "batch",
         "lua-gate",
         "read-first",
+        "unit-rows",
         "update-first",
         "update-last",
         "buckets",
         "flag-buckets",
         "lua-buckets",
         "read-buckets",
-        "unit-rows",
     ];
     assert_eq!(
         names,

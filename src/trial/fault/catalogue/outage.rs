@@ -4,10 +4,10 @@
 use super::process::{kill_victim, pause_victim};
 use super::*;
 use crate::cluster::{self, Cluster};
-use crate::definition::Trial;
+use crate::definition::{Failure, Trial};
 use crate::fault::place::ROW;
 use crate::fault::workload::ZOOKEEPER_LEASE_MIN_MS;
-use crate::metrics::outage::{Failure, NODE_FREEZE_NAME, PROCESS_FREEZE_NAME};
+use crate::metrics::outage::{NODE_FREEZE_NAME, PROCESS_FREEZE_NAME};
 use crate::topology::SENTINEL_DETECTION;
 
 /// In this order, only the last needs a new testbed, because a lost node does not return.

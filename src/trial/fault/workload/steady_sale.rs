@@ -14,13 +14,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::held_request::record_counters;
 use crate::buyers::Buyers;
-use crate::definition::{Arrivals, Configuration, Load, Subject, Trial};
+use crate::definition::{Arrivals, Configuration, Failure, Load, Subject, Trial};
 use crate::driver::{Backoff, Buyer, Driver, GiveUp, Retry, Schedule};
 use crate::fault::place::ROW;
 use crate::fault::{Cell, FaultTestbed, Injection};
 use crate::journal::Change;
 use crate::lifecycle::{Effect, Observation};
-use crate::metrics::outage::{Failure, LEAD_IN};
+use crate::metrics::outage::LEAD_IN;
 use crate::record::Record;
 use crate::services::{Purchase, Services};
 

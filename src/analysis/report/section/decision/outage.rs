@@ -4,11 +4,12 @@ use flashlock_document::text::{Text, text};
 use flashlock_document::{Cell, LineChart, Plot, Section, Series, Status, Table};
 use flashlock_lab::server::DatabaseKind;
 use flashlock_service::domain::strategy::Server;
+use flashlock_trial::definition::Failure;
 use flashlock_trial::fault::Fault;
 use flashlock_trial::fault::catalogue::outage::{
     NODE_FREEZE, NODE_LOSS, PROCESS_FREEZE, PROCESS_LOSS,
 };
-use flashlock_trial::metrics::outage::{FAILED_BUYERS, Failure, LEAD_IN, LONGEST_GAP};
+use flashlock_trial::metrics::outage::{FAILED_BUYERS, LEAD_IN, LONGEST_GAP};
 
 use crate::report::section::{distinct, setup};
 use crate::run::{Condition, Expectation, Row, Run};
