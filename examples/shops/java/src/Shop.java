@@ -148,6 +148,9 @@ final class Shop {
             }
             tx.commit();
         }
+        if (design.deduction() == Design.Deduction.UNIT_ROWS) {
+            unitRows.prepare(product, stock);
+        }
         if (design.reservesInRedis()) {
             redisStock.create(product, stock);
         }

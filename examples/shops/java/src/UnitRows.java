@@ -58,6 +58,13 @@ final class UnitRows {
         return Purchase.TRY_AGAIN;
     }
 
+    /** Creates the first rows of a new product, so that its first buyers need not wait for them. */
+    void prepare(long product, long stock) throws SQLException {
+        if (stock > 0) {
+            refill(product, Math.min(stock, REFILL_MAX), 0);
+        }
+    }
+
     /** Turns units into rows, unless another buyer has done so since {@code version}, which also numbers the rows. */
     private void refill(long product, long count, long version) throws SQLException {
         try (var tx = db.begin()) {
