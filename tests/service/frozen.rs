@@ -51,15 +51,17 @@ async fn create_activity(shop: &Shop, design: Design) -> String {
 /// connections wait. One frozen connection then gets each row, and the others stay in its queue.
 async fn freeze_while_waiting(
     database: &Database,
-    tables: [&str; 2],
+    tables: &[&str],
     process: &Process,
     purchases: impl Future,
     waiters: usize,
 ) {
-    let locks = tables.map(|table| format!("SELECT * FROM {table} FOR UPDATE;"));
-    let blocker = database
-        .session(&format!("BEGIN; {}", locks.concat()))
-        .await;
+    let locks = String::from_iter(
+        tables
+            .iter()
+            .map(|table| format!("SELECT * FROM {table} FOR UPDATE;")),
+    );
+    let blocker = database.session(&format!("BEGIN; {locks}")).await;
     let are_waiting = async || lock_waits(&mut database.session("SELECT 1").await).await >= waiters;
     let freeze = async {
         eventually("the buyers wait for the rows", are_waiting).await;
@@ -140,7 +142,7 @@ async fn assert_the_twin_resumes(kind: &'static ServerKind, designs: &[Design]) 
     // The last design, a Redis lock or a batch, uses only one connection.
     let waiters = (activities.len() - 1) * BUYERS + 1;
     let victim = &shop.services[0].process;
-    let tables = ["activity_sku", "stock_bucket"];
+    let tables = &["activity_sku", "stock_bucket"];
     freeze_while_waiting(&database, tables, victim, buy_all(0), waiters).await;
     timeout(STALL_MAX, buy_all(1)).await.expect(kind.name);
 
@@ -159,7 +161,11 @@ async fn assert_the_java_shop_resumes(kind: &'static ServerKind) {
         ("REDIS_URL", redis[0].url()),
         ("POOL_SIZE", "48".to_string()),
     ];
-    let shops = join_all([0, 1].map(|_| JavaShop::start(&database, &designs, &env))).await;
+    // Started concurrently, the two could choose the same free port.
+    let shops = [
+        JavaShop::start(&database, &designs, &env).await,
+        JavaShop::start(&database, &designs, &env).await,
+    ];
     let products = join_all((0..designs.len()).map(|it| shops[0].create_product(it, STOCK))).await;
     let buy_all = async |process: usize| {
         let buy = async |n: usize| {
@@ -175,7 +181,7 @@ async fn assert_the_java_shop_resumes(kind: &'static ServerKind) {
 
     // The Redis lock and the batch each use one connection.
     let waiters = (designs.len() - 2) * BUYERS + 2;
-    let tables = ["products", "buckets"];
+    let tables = &["products", "buckets", "units"];
     freeze_while_waiting(&database, tables, &shops[0].process, buy_all(0), waiters).await;
     timeout(STALL_MAX, buy_all(1)).await.expect(kind.name);
 
