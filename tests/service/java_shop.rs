@@ -1,7 +1,7 @@
 //! Runs processes of the Java reference shop, and its tests in Java.
 
 use std::net::TcpListener;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use flashlock_lab::process::Process;
 use flashlock_lab::server::ServerKind;
@@ -79,13 +79,14 @@ impl JavaShop {
             .map(|it| it.local_addr().unwrap().port().to_string())
             .collect();
 
+        let log = tempfile::NamedTempFile::new().unwrap();
         let mut command = Command::new("target/shops/java/shop");
         command
             .env("DESIGN", designs.join(","))
             .env("PORT", ports.join(","))
             .env("JDBC_URL", database.jdbc_url())
             .envs(env.iter().cloned())
-            .stderr(Stdio::null());
+            .stderr(log.reopen().unwrap());
         let shop = Self {
             process: Process::start(command).unwrap(),
             ports,
@@ -94,7 +95,10 @@ impl JavaShop {
                 .build()
                 .unwrap(),
         };
-        let listens = async || shop.post(designs.len() - 1, "/").await.status == 404;
+        let listens = async || {
+            assert!(shop.process.ended().is_none(), "{}", read(log.path()));
+            shop.post(designs.len() - 1, "/").await.status == 404
+        };
         eventually("the Java shop listens", listens).await;
         shop
     }
