@@ -83,7 +83,7 @@ def latency(run: str, metric: str) -> Column:
 
 
 def outage(fault: str, *, unless_at: str = "", otherwise: str = "") -> Column:
-    """The cell is `otherwise` if the fault struck at the point `unless_at`, or was not run."""
+    """The cell is `otherwise` if the fault was injected at the point `unless_at`, or was not run."""
 
     def cell(name: str) -> str:
         for row in report("replicated")["faults"]:
@@ -97,7 +97,9 @@ def outage(fault: str, *, unless_at: str = "", otherwise: str = "") -> Column:
 
 def crash(name: str) -> str:
     row = named("locks", "crashes", f"{name}, crash")
-    outage_ms = figure(row, "outage_ms") if row else None
+    if row is None:
+        raise LookupError(f"the report of the libraries has no crash of {name}")
+    outage_ms = figure(row, "outage_ms")
     return "No recovery" if outage_ms is None else number(outage_ms / 1000)
 
 
