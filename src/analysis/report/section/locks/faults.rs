@@ -131,30 +131,26 @@ pub(super) fn summary(run: &Run, locks: &[&Row]) -> Vec<Text> {
 
     sentences.extend(pause_summary(run, locks));
 
-    for (failover, event) in std::iter::zip(Failover::ALL, failover_events()) {
-        let longest_s = |row: &Row| {
-            let trials = run.with_workload(row, Workload::Failover(failover))?;
-            Some(trials.figure(OUTAGE_MAX)? / 1e3)
-        };
-        let finite_s = |row: &Row| longest_s(row).filter(|it| it.is_finite());
-        if let Some(Extremes { lowest, highest }) = extremes(locks, finite_s) {
-            sentences.push(text!(
-                "locks-failover-range",
-                event = event.clone(),
-                low = format_number(lowest.value),
-                best = lowest.name,
-                high = format_number(highest.value),
-                worst = highest.name
-            ));
-        }
-        let stopped = locks
-            .iter()
-            .filter(|it| longest_s(it) == Some(f64::INFINITY));
-        let stopped = Vec::from_iter(stopped.map(|row| row.design_label()));
-        if !stopped.is_empty() {
-            let locks = Text::List(stopped);
-            sentences.push(text!("locks-not-resumed", event = event, locks = locks));
-        }
+    let longest_s = |row: &Row| {
+        let outages = failovers_of(run, row).filter_map(|trials| trials.figure(OUTAGE_MAX));
+        Some(outages.reduce(f64::max)? / 1e3)
+    };
+    let finite_s = |row: &Row| longest_s(row).filter(|it| it.is_finite());
+    if let Some(Extremes { lowest, highest }) = extremes(locks, finite_s) {
+        sentences.push(text!(
+            "locks-failover-range",
+            low = format_number(lowest.value),
+            best = lowest.name,
+            high = format_number(highest.value),
+            worst = highest.name
+        ));
+    }
+    let stopped = locks
+        .iter()
+        .filter(|it| longest_s(it) == Some(f64::INFINITY));
+    let stopped = Vec::from_iter(stopped.map(|row| row.design_label()));
+    if !stopped.is_empty() {
+        sentences.push(text!("locks-not-resumed", locks = Text::List(stopped)));
     }
     sentences
 }
@@ -169,16 +165,6 @@ fn pause_summary(run: &Run, locks: &[&Row]) -> Option<Text> {
         .filter(|it| count(it, SECOND_HOLDERS) > 0)
         .count();
     (lost > 0).then(|| text!("locks-pause-summary", count = lost, locks = pauses.len()))
-}
-
-/// Describes each of [`Failover::ALL`].
-fn failover_events() -> [Text; 4] {
-    [
-        text!("locks-event-killed"),
-        text!("locks-event-frozen"),
-        text!("locks-event-cluster-killed"),
-        text!("locks-event-cluster-frozen"),
-    ]
 }
 
 /// Gives the method and the conditions of the faults that the run had, and names the option for the others.
