@@ -235,6 +235,10 @@ pub struct Config {
         requires = "ordinary_statements"
     )]
     pub ordinary_lock: Option<String>,
+    /// Run no background job at all, because the process sells only with those transactions.
+    #[arg(long, env = "FLASHLOCK_ORDINARY_ONLY", hide = true)]
+    #[arg(requires = "ordinary_statements")]
+    pub ordinary_only: bool,
     #[command(flatten)]
     pub(crate) queue: QueueOptions,
     #[command(flatten)]

@@ -106,7 +106,9 @@ pub fn run(
             delay,
             stop.clone(),
         ));
-        app::start_jobs(&app, &stop, config.without_jobs);
+        if !config.ordinary_only {
+            app::start_jobs(&app, &stop, config.without_jobs);
+        }
 
         let access = Access::new(config.tokens(), config.hosts(), connections.requests_max());
         let serving = async {

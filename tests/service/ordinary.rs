@@ -34,6 +34,26 @@ async fn only_the_lua_design_oversells_when_redis_loses_its_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_row_that_awaits_its_turn_sends_nothing_to_the_database() {
+    let shop = Shop::open("postgres", 1, "--ordinary-statements 0 --ordinary-only").await;
+    let design = Design::new(Front::None, Deduction::UpdateLast);
+    let id = format!("00000000-0000-4000-8000-f1a5410c{:02x}00", design.id_byte());
+    let activity = shop
+        .create("db-conditional-update", &[("tea", 2)], json!({"id": id}))
+        .await;
+    assert_eq!(shop.buy(0, &activity, "ann", "1", "tea").await.status, 201);
+
+    // Several jobs would run every second.
+    let recent = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
+        AND query NOT LIKE '%pg_stat_activity%' AND query_start > now() - interval '3 s'";
+    eventually("the process is silent", async || {
+        shop.number(recent).await == 0
+    })
+    .await;
+    assert_eq!(shop.buy(0, &activity, "bob", "1", "tea").await.status, 201);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_front_replays_a_winner_and_sells_a_returned_unit() {
     let redis = Lab::of_process().start(&REDIS, &[]).await.expect("Redis");
     let servers = [flashlock_lab::option(&redis)];

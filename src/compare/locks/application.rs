@@ -71,7 +71,7 @@ impl Application {
         row: Trial,
         adapter_warm_up: Duration,
     ) -> Result<Self, LabError> {
-        let service = Service {
+        let mut service = Service {
             has_jobs: false,
             env: vec![(
                 "FLASHLOCK_DATABASE_CONNECTIONS_MAX",
@@ -79,6 +79,11 @@ impl Application {
             )],
             ..Service::default()
         };
+        // Otherwise, the rows that await their turn would query the database and slow down the one that is timed.
+        if row.design().is_some() || row.subject.is_library() {
+            let variable = ("FLASHLOCK_ORDINARY_ONLY", "true".to_string());
+            service.env.push(variable);
+        }
         let application = match site.plan.locks.iter().find(|it| it.label == row.way()) {
             Some(lock) => {
                 Self::with_library(site, servers, row, lock, service, adapter_warm_up).await?
