@@ -8,6 +8,7 @@ mod crash;
 mod failover;
 mod faults;
 mod holder_pause;
+mod pace;
 mod servers;
 mod stock_row;
 

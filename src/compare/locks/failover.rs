@@ -1,12 +1,13 @@
 //! Kills or freezes the master or leader of a lock server, while every library on it holds its lock.
 //!
-//! Each row has a sale and a journal of its own, and all rows on a server share the fault. A new master or
-//! leader confirms it, together with the journal of a row's holds.
+//! Each row has a sale and a journal of its own, and all rows on a server share the fault. It counts for a row
+//! that kept up with its buyers beforehand and held its lock, if another node then takes over.
 
 use std::cell::Cell;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
 use flashlock_lab::LabError;
@@ -25,15 +26,18 @@ use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::future::{join, try_join_all};
 use tokio::sync::SetOnce;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::application::{Application, POLL_INTERVAL, SETUP_TIMEOUT};
+use super::pace::Pace;
 use super::stock_row::{self, BLOCK_TIME_MAX, StockRow};
 
 /// A hold of this age is waiting for the stock row, and not about to end.
 const BLOCKED_HOLD_AGE: Duration = Duration::from_millis(50);
 /// How often to wait for all rows to hold their locks together.
 const ATTEMPTS_MAX: usize = 5;
+/// The time that those attempts may wait, in total, for all rows to keep up.
+const WARM_UP_MAX: Duration = Duration::from_secs(60);
 /// The time for the servers to replace the node. Sentinel is the slowest, with 30 s and an election. After a
 /// split vote, it waits for six minutes.
 const SUCCESSION_WAIT: Duration = Duration::from_secs(45);
@@ -59,6 +63,7 @@ pub(super) enum Outcome {
 struct Selling<'a> {
     application: &'a Application,
     stock_row: StockRow,
+    pace: Rc<Pace>,
 }
 
 /// The fault, as all rows have met it.
@@ -66,7 +71,7 @@ struct Injection {
     at: u64,
     /// The description of the cluster before the fault.
     before: String,
-    /// The rows that held their lock.
+    /// The rows that had kept up, and held their lock.
     holders: Vec<String>,
 }
 
@@ -94,7 +99,7 @@ pub(super) async fn run(
             trial: application.row.failover(round.failover, round.block),
             prediction: None,
             attempts_max: 1,
-            timeout: SUCCESSION_WAIT + application.outage_max() + SETUP_TIMEOUT,
+            timeout: WARM_UP_MAX + SUCCESSION_WAIT + application.outage_max() + SETUP_TIMEOUT,
             file,
         };
         let mut sale = SaleThroughFailover {
@@ -137,7 +142,7 @@ async fn description_after(cluster: Cluster<'_>, before: &str) -> String {
     }
 }
 
-/// Fails the primary once all rows hold their locks, or else once those that can.
+/// Fails the primary once all rows have kept up and hold their locks, or else once those that can.
 async fn inject(
     cluster: Cluster<'_>,
     failure: Failure,
@@ -149,12 +154,13 @@ async fn inject(
     let primary = cluster.primary().await?;
     let before = cluster.describe().await?;
 
+    let warm_up_end = Instant::now() + WARM_UP_MAX;
     let mut attempts = 0;
-    let blocker = loop {
-        sleep(LEAD_IN).await;
-        let blocker = stock_row::lock(&pool, rows.iter().map(|row| &row.stock_row)).await?;
+    let (blocker, ready) = loop {
+        let ready = rows_that_keep_up(&rows, warm_up_end).await;
+        let blocker = stock_row::lock(&pool, ready.iter().map(|row| &row.stock_row)).await?;
         let all_hold = async {
-            while holders(&rows, now())?.len() < rows.len() {
+            while holders(&ready, now())?.len() < ready.len() {
                 sleep(POLL_INTERVAL).await;
             }
             io::Result::Ok(())
@@ -162,14 +168,14 @@ async fn inject(
         attempts += 1;
         if matches!(timeout(BLOCK_TIME_MAX, all_hold).await, Ok(Ok(()))) || attempts == ATTEMPTS_MAX
         {
-            break blocker;
+            break (blocker, ready);
         }
         blocker.rollback().await.map_err(LabError::other)?;
     };
 
     let at = now();
     cluster::fail(primary, failure).await;
-    let holders = holders(&rows, at)?;
+    let holders = holders(&ready, at)?;
     blocker.rollback().await.map_err(LabError::other)?;
     Ok(Injection {
         at,
@@ -178,8 +184,25 @@ async fn inject(
     })
 }
 
+/// Returns all rows once they keep up together, or at `deadline` those that do.
+async fn rows_that_keep_up<'r, 'a>(
+    rows: &'r [Selling<'a>],
+    deadline: Instant,
+) -> Vec<&'r Selling<'a>> {
+    rows.iter().for_each(|row| row.pace.reset());
+    // Even a late attempt leaves the rows time to show their pace.
+    let deadline = deadline.max(Instant::now() + 3 * LEAD_IN);
+    let all_keep_up = async {
+        while !rows.iter().all(|row| row.pace.keeps_up()) {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _some_are_too_slow = timeout_at(deadline, all_keep_up).await;
+    Vec::from_iter(rows.iter().filter(|row| row.pace.keeps_up()))
+}
+
 /// Returns the names of the rows that hold a lock which was already blocked at the time `at`.
-fn holders(rows: &[Selling], at: u64) -> io::Result<Vec<String>> {
+fn holders(rows: &[&Selling], at: u64) -> io::Result<Vec<String>> {
     let granted_by = at.saturating_sub(BLOCKED_HOLD_AGE.as_nanos() as u64);
     let mut holders = Vec::new();
     for Selling { application, .. } in rows {
@@ -213,15 +236,17 @@ impl SaleThroughFailover<'_, '_> {
             let (_, order) = services.buy(&record.sale(), process, &user).await;
             order.ok_or(LabError::other("nothing was sold before the node failed"))?;
         }
+        let pace = Rc::new(Pace::default());
         if let Some(sender) = self.selling.take() {
             let row = Selling {
                 application,
                 stock_row: StockRow::of(record),
+                pace: Rc::clone(&pace),
             };
             let _fault_has_failed = sender.unbounded_send(row);
         }
 
-        let injection = self.sell_until_resumed(record).await?;
+        let injection = self.sell_until_resumed(record, &pace).await?;
         let after = self.successor.wait().await.as_ref();
         let mut observation =
             Observation::new(&injection.before, after.unwrap_or(&injection.before));
@@ -232,7 +257,11 @@ impl SaleThroughFailover<'_, '_> {
 
     /// Lets buyers arrive through the fault, until the sale has resumed or its time is up. Nobody retries,
     /// because the next buyers do the same without a backlog.
-    async fn sell_until_resumed(&self, record: &Record) -> Result<&Injection, LabError> {
+    async fn sell_until_resumed(
+        &self,
+        record: &Record,
+        pace: &Pace,
+    ) -> Result<&Injection, LabError> {
         let is_over = Cell::new(false);
         let services = &self.application.deployment.testbed.services;
         let buy = async |Buyer { number, due, .. }| {
@@ -241,7 +270,9 @@ impl SaleThroughFailover<'_, '_> {
                 due,
                 ..Purchase::by(&user)
             };
-            services.attempt(&record.sale(), number, &purchase).await;
+            let attempt = services.attempt(&record.sale(), number, &purchase).await;
+            let latency = Duration::from_nanos(now().saturating_sub(due));
+            pace.record(attempt.order.and(Some(latency)));
             ControlFlow::Continue(())
         };
 

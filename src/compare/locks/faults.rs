@@ -1,10 +1,12 @@
 //! Takes the rows through their faults: a paused holder, the failovers, and a killed process.
 //!
-//! A fault mostly waits for a lease or a timeout, so all rows meet it concurrently. The processes that it
+//! A fault mostly waits for a lease or a timeout, so the rows meet it concurrently. The processes that it
 //! has touched are then restarted, so that no trial inherits an expired session or a blocked call. Each failover
-//! also has new servers.
+//! also has new servers. Its buyers keep arriving, so it takes only as many rows as the processors can serve.
 
 use std::io;
+use std::num::NonZero;
+use std::thread::available_parallelism;
 
 use flashlock_document::progress::Progress;
 use flashlock_document::text::text;
@@ -22,6 +24,15 @@ use crate::deployment::{Site, journal_file};
 
 /// How often a round runs on a backend whose servers do not replace their node.
 const FAILOVER_ATTEMPTS_MAX: usize = 3;
+/// On two cores of 2 GHz, nine rows kept up with their buyers, and seventeen did not.
+const FAILOVER_ROWS_PER_CORE: usize = 5;
+
+/// A row in a failover.
+#[derive(Clone)]
+struct Participant {
+    way: String,
+    backend: Backend,
+}
 
 impl Applications {
     /// Runs every fault, and ends the rows.
@@ -49,21 +60,22 @@ impl Applications {
     }
 
     async fn fail_nodes(&mut self, site: Site<'_>) -> io::Result<()> {
-        let rounds = (0..self.failovers)
-            .flat_map(|block| Failover::ALL.map(|failover| Round { failover, block }));
-        let rounds =
-            Vec::from_iter(rounds.filter(|round| !self.backends_in(round.failover).is_empty()));
+        let rows_max = FAILOVER_ROWS_PER_CORE * available_parallelism().map_or(1, NonZero::get);
+        let mut rounds = Vec::new();
+        for block in 0..self.failovers {
+            for failover in Failover::ALL {
+                let groups = into_groups(self.participants(failover), rows_max);
+                rounds.extend(groups.into_iter().map(|it| (Round { failover, block }, it)));
+            }
+        }
         if rounds.is_empty() {
             return Ok(());
         }
         let progress = Progress::start(text!("progress-locks-failover"), rounds.len());
-        for (number, round) in rounds.into_iter().enumerate() {
-            let mut backends = self.backends_in(round.failover);
+        for (number, (round, mut group)) in rounds.into_iter().enumerate() {
             let mut name = format!("lock-failover-{number}");
             for _ in 0..FAILOVER_ATTEMPTS_MAX {
-                backends = self
-                    .fail_node_of_each(site, &backends, round, &name)
-                    .await?;
+                group = self.fail_node_of_each(site, group, round, &name).await?;
                 name += "-again";
             }
             progress.advance();
@@ -73,31 +85,33 @@ impl Applications {
         Ok(())
     }
 
-    /// Returns each backend on which a row meets `failover`, once.
-    fn backends_in(&self, failover: Failover) -> Vec<Backend> {
-        let mut backends = Vec::new();
-        for backend in self.running.iter().filter_map(|it| it.backend_in(failover)) {
-            if !backends.contains(&backend) {
-                backends.push(backend);
-            }
-        }
-        backends
+    fn participants(&self, failover: Failover) -> Vec<Participant> {
+        Vec::from_iter(self.running.iter().filter_map(|application| {
+            Some(Participant {
+                way: application.row.way(),
+                backend: application.backend_in(failover)?,
+            })
+        }))
     }
 
-    /// Moves the rows of `backends` to new servers, and fails a node of each. Returns the backends on which
-    /// no other node has taken over.
+    /// Moves `group` to new servers, and fails a node of each backend. Returns the rows on whose servers no other
+    /// node has taken over.
     async fn fail_node_of_each(
         &mut self,
         site: Site<'_>,
-        backends: &[Backend],
+        mut group: Vec<Participant>,
         round: Round,
         name: &str,
-    ) -> io::Result<Vec<Backend>> {
+    ) -> io::Result<Vec<Participant>> {
+        let is_on = |application: &Application, backend| {
+            (group.iter()).any(|it| it.backend == backend && it.way == application.row.way())
+        };
         let mut started = Vec::new();
-        for &backend in backends {
+        for on_backend in group.chunk_by(|a, b| a.backend == b.backend) {
+            let backend = on_backend[0].backend;
             let servers = servers::start(site, backend).await;
             self.recover(async |application| match &servers {
-                _ if application.backend_in(round.failover) != Some(backend) => Ok(()),
+                _ if !is_on(application, backend) => Ok(()),
                 Ok(servers) => application.move_to(servers).await,
                 Err(error) => Err(LabError::other(error.to_string())),
             })
@@ -107,15 +121,17 @@ impl Applications {
 
         let outcomes = try_join_all(started.iter().map(|servers| {
             let rows = self.running.iter().enumerate();
-            let rows =
-                rows.filter(|(_, it)| it.backend_in(round.failover) == Some(servers.backend));
+            let rows = rows.filter(|(_, it)| is_on(it, servers.backend));
             let rows = rows.map(|(index, it)| (it, journal_file(&self.out, name, index)));
             failover::run(round, Cluster(&servers.nodes), rows.collect())
         }))
         .await?;
-        let unfinished =
-            std::iter::zip(&started, outcomes).filter(|(_, it)| *it == Outcome::NoSuccessor);
-        Ok(unfinished.map(|(servers, _)| servers.backend).collect())
+        group.retain(|row| {
+            let mut results = std::iter::zip(&started, &outcomes);
+            results
+                .any(|(servers, it)| servers.backend == row.backend && *it == Outcome::NoSuccessor)
+        });
+        Ok(group)
     }
 
     /// Applies `step` to one row after another, and gives up those for which it fails.
@@ -146,5 +162,40 @@ impl Applications {
         try_join_all(crashes).await?;
         progress.finish();
         Ok(())
+    }
+}
+
+/// Divides `rows` evenly into the fewest groups of up to `rows_max`. Rows on one backend are adjacent, so that they
+/// can share its servers.
+fn into_groups(mut rows: Vec<Participant>, rows_max: usize) -> Vec<Vec<Participant>> {
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    rows.sort_by_key(|row| row.backend as u8);
+    let size = rows.len().div_ceil(rows.len().div_ceil(rows_max));
+    Vec::from_iter(rows.chunks(size).map(<[_]>::to_vec))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failover_takes_no_more_rows_than_the_processors_can_serve() {
+        let groups = |count: usize, rows_max| {
+            let rows = (0..count).map(|number| Participant {
+                way: number.to_string(),
+                backend: [Backend::RedisSentinel, Backend::Etcd][number % 2],
+            });
+            let groups = into_groups(rows.collect(), rows_max);
+            Vec::from_iter(groups.iter().map(|group| {
+                let backends = group.chunk_by(|a, b| a.backend == b.backend);
+                Vec::from_iter(backends.map(<[_]>::len))
+            }))
+        };
+        assert!(groups(0, 10).is_empty());
+        assert_eq!(groups(10, 10), [[5, 5]]);
+        assert_eq!(groups(17, 10), [[9], [8]]);
+        assert_eq!(groups(20, 5), [[5]; 4]);
     }
 }

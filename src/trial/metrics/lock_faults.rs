@@ -20,8 +20,8 @@ pub const NOT_RESUMED: &str = "not_resumed";
 pub const SERVED_WITHOUT_RECOVERY: &str = "served_without_recovery_percent";
 pub const LAST_FAILURE: &str = "last_failure_ms";
 
-/// The buyers who arrive each second while a node fails. Every lock sustains this rate, even while all rows
-/// of a run share the machine and their adapters are cold.
+/// The buyers who arrive each second while a node fails. It is low, because several rows share the machine, and
+/// their adapters are cold.
 pub const BUYERS_PER_S: f64 = 5.0;
 /// A sale has resumed once this many consecutive buyers have received an order. Single orders are not enough,
 /// because one thread or process can sell while all others are shut out.
