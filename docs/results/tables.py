@@ -28,9 +28,9 @@ def report(name: str) -> Json:
 
 def number(value: float) -> str:
     """Rounds as the reports do."""
-    if value >= 100 or value.is_integer():
+    if value >= 99.95 or value.is_integer():
         return f"{value:,.0f}"
-    return f"{value:.1f}" if value >= 10 else f"{value:.2f}"
+    return f"{value:.1f}" if value >= 9.995 else f"{value:.2f}"
 
 
 def figure(row: Json, metric: str) -> float | None:

@@ -64,11 +64,10 @@ impl fmt::Display for Value {
 pub fn format_number(value: f64) -> String {
     match value {
         f64::INFINITY => "∞".to_string(),
-        100.0.. => group_thousands(format!("{value:.0}")),
+        99.95.. => group_thousands(format!("{value:.0}")),
         // The geometric mean of equal integers has a rounding error.
         _ if (value - value.round()).abs() < 1e-9 => format!("{value:.0}"),
-        10.0.. => format!("{value:.1}"),
-
+        9.995.. => format!("{value:.1}"),
         _ => format!("{value:.2}"),
     }
 }
@@ -107,5 +106,6 @@ mod tests {
             formatted,
             ["0", "0.13", "3", "12.3", "999", "1,000", "1,234,567"]
         );
+        assert_eq!([9.997, 99.97].map(format_number), ["10.0", "100"]);
     }
 }
