@@ -19,6 +19,9 @@ EXTENDED=(
     service::topology::{clusters,rabbitmq,redis_replicas,standby,timelines,unreplicated}
 )
 
+# The `alone` tests of these modules mostly wait for timeouts, so two of them can run at a time.
+WAITING='compare::run::locks::|service::frozen::|service::recipes::|verify::(defects|search)::'
+
 tier=${1-}
 [[ $tier = core || $tier = extended ]] || { echo "usage: $0 core|extended" >&2 && exit 2; }
 # Cargo would set this, and the shop files of the tests use it.
@@ -79,7 +82,8 @@ fi
 step 'the concurrent tests' run_tests "$RUST_TEST_THREADS" -v ::alone::
 
 .ci/phase tests-alone
-step 'the tests that run alone' run_tests 1 ::alone::
+step 'the tests that run alone' run_tests 1 -P "^(?!$WAITING).*::alone::"
+[[ $tier = core ]] || step 'the tests that run in pairs' run_tests 2 -P "^(?=$WAITING).*::alone::"
 wait
 
 .ci/phase other-tests
