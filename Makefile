@@ -139,13 +139,12 @@ STATEMENTS_OPTIONS := --replicated --database mysql --extra-statements 5 $(STATE
 results-statements: mysql release
 	$(call publish,statements,$(STATEMENTS_RUN),compare $(STATEMENTS_OPTIONS))
 
-# The rate is fixed, so that all runs have comparable latencies. An adapter can start slowly beside the others.
-LOCKS_OPTIONS := --replicated --latency-rate 25 --reply-timeout-s 60
+# The rate is fixed, so that all runs have comparable latencies.
 .PHONY: results-locks
 results-locks: release
 	bash docs/results/publish.sh --check
 	$(RM) -r $(filter run/results/locks,$(LOCKS_RUN))
-	$(MAKE) -o release compare-libraries ARGS='$(LOCKS_OPTIONS) --out $(LOCKS_RUN) $(ARGS)'
+	$(MAKE) -o release compare-libraries ARGS='--replicated --latency-rate 25 --out $(LOCKS_RUN) $(ARGS)'
 	bash docs/results/publish.sh target/release/flashlock locks=$(LOCKS_RUN)
 
 results-faults: release
