@@ -19,7 +19,7 @@ EXTENDED=(
     service::topology::{clusters,rabbitmq,redis_replicas,standby,timelines,unreplicated}
 )
 
-# The `alone` tests of these modules mostly wait for timeouts, so two of them can run at a time.
+# The `alone` tests of these extended modules mostly wait for timeouts, so two of them can run at a time.
 WAITING='compare::run::locks::|service::frozen::|service::recipes::|verify::(defects|search)::'
 
 tier=${1-}
@@ -82,8 +82,12 @@ fi
 step 'the concurrent tests' run_tests "$RUST_TEST_THREADS" -v ::alone::
 
 .ci/phase tests-alone
-step 'the tests that run alone' run_tests 1 -P "^(?!$WAITING).*::alone::"
-[[ $tier = core ]] || step 'the tests that run in pairs' run_tests 2 -P "^(?=$WAITING).*::alone::"
+if [[ $tier = core ]]; then
+    step 'the tests that run alone' run_tests 1 ::alone::
+else
+    step 'the tests that run alone' run_tests 1 -P "^(?!$WAITING).*::alone::"
+    step 'the tests that run in pairs' run_tests 2 -P "^(?=$WAITING).*::alone::"
+fi
 wait
 
 .ci/phase other-tests
