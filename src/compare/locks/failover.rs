@@ -142,7 +142,7 @@ async fn description_after(cluster: Cluster<'_>, before: &str) -> String {
     }
 }
 
-/// Fails the primary once all rows have kept up and hold their locks, or else once those that can.
+/// Fails the primary once the rows that keep up all hold their locks, or after the last attempt.
 async fn inject(
     cluster: Cluster<'_>,
     failure: Failure,
@@ -190,7 +190,7 @@ async fn rows_that_keep_up<'r, 'a>(
     deadline: Instant,
 ) -> Vec<&'r Selling<'a>> {
     rows.iter().for_each(|row| row.pace.reset());
-    // Even a late attempt leaves the rows time to show their pace.
+    // Every attempt waits long enough for a row to serve the required buyers.
     let deadline = deadline.max(Instant::now() + 3 * LEAD_IN);
     let all_keep_up = async {
         while !rows.iter().all(|row| row.pace.keeps_up()) {

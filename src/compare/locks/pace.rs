@@ -11,7 +11,7 @@ const PROMPT_ORDERS_MIN: usize = 10;
 
 #[derive(Default)]
 pub(super) struct Pace {
-    /// The latest purchases that have all received an order promptly.
+    /// The number of consecutive purchases that have received an order promptly.
     prompt_orders: Cell<usize>,
 }
 
