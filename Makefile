@@ -144,7 +144,7 @@ results-statements: mysql release
 results-locks: release
 	bash docs/results/publish.sh --check
 	$(RM) -r $(filter run/results/locks,$(LOCKS_RUN))
-	$(MAKE) -o release compare-libraries ARGS='--replicated --latency-rate 25 --out $(LOCKS_RUN) $(ARGS)'
+	$(MAKE) -o release compare-libraries ARGS='--replicated --latency-rate 15 --out $(LOCKS_RUN) $(ARGS)'
 	bash docs/results/publish.sh target/release/flashlock locks=$(LOCKS_RUN)
 
 results-faults: release
