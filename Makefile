@@ -125,13 +125,13 @@ results-mysql: mysql release
 	$(call publish,mysql,$(MYSQL_RUN),compare --profile standard --database mysql $(ALL_BLOCKS))
 
 results-replicated: release
-	$(call publish,replicated,$(REPLICATED_RUN),compare --replicated)
+	$(call publish,replicated,$(REPLICATED_RUN),compare --replicated $(ALL_BLOCKS))
 
 # Most readers of `advise` have this deployment, so it measures every design that could hold their sale, and a lock.
 CANDIDATES := update-first,update-last,read-first,batch,buckets,unit-rows,read-buckets,flag-buckets,lua-gate,lua-buckets
-REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATES),redis-lock
+REPLICATED_MYSQL_OPTIONS := --replicated --database mysql --ordinary $(CANDIDATES),redis-lock --latency-rate 25
 results-replicated-mysql: mysql release
-	$(call publish,replicated-mysql,$(REPLICATED_MYSQL_RUN),compare $(REPLICATED_MYSQL_OPTIONS))
+	$(call publish,replicated-mysql,$(REPLICATED_MYSQL_RUN),compare $(REPLICATED_MYSQL_OPTIONS) $(ALL_BLOCKS))
 
 # This shows where batching stops winning.
 STATEMENTS_ROWS := --strategies db-conditional-update --batch-max 1 --ordinary update-last,unit-rows,buckets,redis-lock,batch
