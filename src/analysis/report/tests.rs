@@ -13,7 +13,7 @@ use flashlock_trial::metrics;
 use strum::IntoEnumIterator;
 
 use crate::by_id;
-use crate::run::{Run, load_run_or_report};
+use crate::run::{Run, load_extract, load_run_or_report};
 
 #[test]
 fn every_id_has_a_message_that_matches_its_definition() {
@@ -91,7 +91,10 @@ fn the_json_and_the_first_chart_have_the_design_that_the_summary_recommends() {
         "ordinary batch"
     );
     assert!(opening(&run).contains(r#"the design "batch""#));
-    assert_eq!(panels(&run)[0], ["batch", "update-last"]);
+    assert_eq!(
+        panels(&run)[0],
+        ["batch", "unit-rows", "update-last", "redis-lock"]
+    );
 }
 
 #[test]
@@ -109,10 +112,22 @@ fn the_first_chart_has_every_lock_of_the_service_with_and_without_batching() {
     }
 }
 
+/// Returns the published replicated run without the rates of its ordinary transactions.
+fn only_strategies() -> Run {
+    let json = std::fs::read_to_string("../../docs/results/replicated/report.json").unwrap();
+    let mut report: serde_json::Value = serde_json::from_str(&json).unwrap();
+    report["ordinary"] = serde_json::json!([]);
+    load_extract(&format!("[{report}]")).unwrap().remove(0)
+}
+
 #[test]
 fn the_conclusion_counts_round_trips_and_has_a_ratio_only_of_ordinary_transactions() {
-    for (name, has_ratio) in [("compare", true), ("locks", true), ("replicated", false)] {
-        let opening = opening(&published(name));
+    for (run, has_ratio) in [
+        (published("replicated"), true),
+        (published("locks"), true),
+        (only_strategies(), false),
+    ] {
+        let opening = opening(&run);
         assert!(opening.contains("them wait for 7, on any"), "{opening}");
         assert_eq!(opening.contains("times the rate"), has_ratio, "{opening}");
     }

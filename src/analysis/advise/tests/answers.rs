@@ -150,6 +150,21 @@ fn an_easy_sale_is_ticked_on_any_deployment_and_says_what_was_assumed() {
 }
 
 #[test]
+fn the_advice_for_ordinary_transactions_on_any_published_deployment_has_a_lock() {
+    for database in ["postgres", "mysql"] {
+        for replicated in [false, true] {
+            let deployment = format!("database = '{database}', replicated = {replicated}");
+            let sale = ordinary(&format!("stock = 5, peak_rate_per_s = 1, {deployment}"));
+            let ticked = ticks(&built_in_run(&sale).unwrap(), &sale);
+            assert!(
+                ticked.iter().any(|it| it == "ordinary redis-lock"),
+                "{deployment}: {ticked:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_distant_database_calls_for_batches_and_for_its_own_comparison() {
     let run = mysql();
     let sale = ordinary("stock = 1000, peak_rate_per_s = 1000, rtt_ms = 30");
