@@ -201,7 +201,7 @@ impl OrderStream {
         self.run("remove").await
     }
 
-    /// Returns for each order whether its entry is known to be on `replicas` replicas.
+    /// Returns for each order whether its entry is known to be on the master and `replicas` replicas.
     ///
     /// WAIT covers only what precedes the last write of its own connection. The pipeline therefore
     /// finds the entries and then writes, which also works for a replay and across a failover.
@@ -210,9 +210,16 @@ impl OrderStream {
         orders: &[Arc<NewOrder>],
         replicas: usize,
     ) -> RedisResult<Vec<bool>> {
+        let find = super::snapshot::find(&self.index, orders);
+        if replicas == 0 {
+            let entries: Vec<Option<String>> =
+                find.query_async(&mut self.gate.redis.clone()).await?;
+            return Ok(entries.iter().map(Option::is_some).collect());
+        }
+
         let barrier = format!("flashlock:{{{}}}:barrier", shard(self.gate.activity));
         let mut pipeline = pipe();
-        pipeline.add_command(super::snapshot::find(&self.index, orders));
+        pipeline.add_command(find);
         pipeline.cmd("SET").arg((barrier, "", "PX", 1000)).ignore();
         pipeline.cmd("WAIT").arg((replicas, REPLICATION_WAIT_MS));
 

@@ -43,6 +43,8 @@ pub struct ReplicaSet {
 #[derive(Debug, Default)]
 struct State {
     last: Option<Replicas>,
+    /// Whether any read has required a replica.
+    was_required: bool,
     /// Since when every read has found a replica missing.
     missing_since: Option<Instant>,
 }
@@ -116,9 +118,14 @@ impl ReplicaSets {
 
 impl ReplicaSet {
     /// Returns the number of replicas that a write must reach, if it is known without a request.
-    pub(crate) fn known_required(&self) -> Option<usize> {
+    fn known_required(&self) -> Option<usize> {
         let read = || Some(lock(&self.state).last.as_ref()?.required);
         self.fixed.map(usize::from).or_else(read)
+    }
+
+    /// Returns whether it is known that no write of this process has had to reach a replica.
+    pub(crate) fn was_never_required(&self) -> bool {
+        self.known_required() == Some(0) && !lock(&self.state).was_required
     }
 
     /// Returns the number of replicas that a write must reach.
@@ -161,6 +168,7 @@ impl ReplicaSet {
             let is_missing = read.as_ref().is_ok_and(|it| it.missing.is_some());
             let since = state.missing_since.unwrap_or_else(Instant::now);
             state.missing_since = is_missing.then_some(since);
+            state.was_required |= read.as_ref().is_ok_and(|it| it.required > 0);
             state.last = Some(read.clone()?);
         }
 

@@ -109,8 +109,11 @@ impl Backlog {
     }
 
     /// Returns whether the order's entry has reached the required replicas, if any are required.
+    ///
+    /// A promoted replica may require none, and yet lack an entry that its predecessor took. The
+    /// entry is therefore looked up unless no replica was ever required.
     pub(crate) async fn is_replicated(&self, order: &Arc<NewOrder>) -> bool {
-        self.replicas.known_required() == Some(0)
+        self.replicas.was_never_required()
             || self
                 .replication
                 .submit(Arc::clone(order))
@@ -139,12 +142,7 @@ fn start_replication_waits(
         let queue = queue.clone();
         let replicas = Arc::clone(&replicas);
         async move {
-            let replicated = async {
-                match replicas.required().await? {
-                    0 => Ok(vec![true; orders.len()]),
-                    required => queue.replicated(&orders, required).await,
-                }
-            };
+            let replicated = async { queue.replicated(&orders, replicas.required().await?).await };
             let replicated = replicated.await.map_err(GateError::from);
             Ok(replicated.unwrap_or_else(|_logged| vec![false; orders.len()]))
         }
