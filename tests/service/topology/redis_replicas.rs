@@ -2,7 +2,7 @@
 
 use flashlock_lab::server::redis::{REDIS, REPLICATED, SENTINEL};
 use flashlock_lab::{Lab, Node};
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use serde_json::json;
 
 use super::fixture::*;
@@ -102,6 +102,50 @@ async fn a_failover_to_a_replica_that_hung_loses_no_accepted_order() {
         shop.buy_at(1, activity, "ann", "1", "tea").await,
         "202 ACCEPTED"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entry_that_a_master_without_replicas_lacks_is_not_accepted() {
+    let master = start(&REDIS).await;
+    let replica = start_replica_of(&master).await;
+    let servers = [(REDIS.option, master.url())];
+    let shop = Shop::open_on("sqlite", 1, "--without-jobs", &servers).await;
+    let activity = &create(&shop).await;
+    buy_all(&shop, activity, "early", 1).await;
+
+    // The master now requires no replica, like one that was just promoted.
+    replica.process.kill();
+    redis(&master, "del flashlock:replicas").await;
+    eventually("no replica is required", async || {
+        shop.click(0, activity, "ann", "1", "tea").await == "202 ACCEPTED"
+    })
+    .await;
+
+    // Paused writes run in their order of arrival, so the entry is lost right after it is queued.
+    let index = redis(&master, "keys '*queue-index'").await;
+    let wait_for_blocked = async |count: usize| {
+        let line = format!("blocked_clients:{count}");
+        eventually("the write is paused", async || {
+            redis(&master, "info clients").await.contains(&line)
+        })
+        .await;
+    };
+    redis(&master, "client pause 60000 write").await;
+    let delete = async {
+        wait_for_blocked(1).await;
+        redis(&master, &format!("del '{index}'")).await;
+    };
+    let unpause = async {
+        wait_for_blocked(2).await;
+        redis(&master, "client unpause").await;
+        std::future::pending::<()>().await;
+    };
+    // On a busy machine, the purchase can time out before the pause ends.
+    let response = tokio::select! {
+        response = shop.click(0, activity, "bob", "1", "tea") => response,
+        _ = join(delete, unpause) => unreachable!("the second future never ends"),
+    };
+    assert_eq!(response.status, 503);
 }
 
 #[tokio::test(flavor = "multi_thread")]
