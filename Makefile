@@ -74,7 +74,7 @@ $(SERVERS_FOR): servers-for-%:
 	$(call install_for,$*)
 
 # With huge pages in its allocator, rustc is about 5% faster.
-release build: export MALLOC_CONF ?= thp:always,metadata_thp:always
+release build build-tests: export MALLOC_CONF ?= thp:always,metadata_thp:always
 
 release:
 	$(CARGO) build --release --locked
