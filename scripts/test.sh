@@ -19,7 +19,8 @@ EXTENDED=(
     service::topology::{clusters,rabbitmq,redis_replicas,standby,timelines,unreplicated}
 )
 
-# The `alone` tests of these extended modules mostly wait for timeouts, so two of them can run at a time.
+# The `alone` tests of these extended modules mostly wait for timeouts. They need the processor promptly but
+# briefly, so they run beside the concurrent tests, with a higher priority.
 WAITING='compare::run::locks::|service::frozen::|service::recipes::|verify::(defects|search)::'
 
 tier=${1-}
@@ -33,7 +34,7 @@ make_each() {
     for target; do step "make $target" make "$target"; done
 }
 
-# The tests leave about a fifth of the processor idle, which is enough to compile and lint.
+# These targets get only the processor time that the tests leave.
 make_each_when_idle() {
     chrt --idle --pid 0 "$BASHPID"
     CARGO_BUILD_JOBS=1 make_each "$@"
@@ -59,6 +60,43 @@ run_tests() {
     .ci/test-runner "$program" --test-threads "$1" --exact $names
 }
 
+run_tests_nicely() {
+    renice --priority 10 --pid "$BASHPID" >/dev/null
+    run_tests "$@"
+}
+
+test_core() {
+    .ci/phase concurrent-tests
+    make_each_when_idle build check-library &
+    local idle_build=$!
+    step 'the concurrent tests' run_tests "$RUST_TEST_THREADS" -v ::alone::
+
+    .ci/phase tests-alone
+    step 'the tests that run alone' run_tests 1 ::alone::
+
+    .ci/phase other-tests
+    step 'the browser tests' node --test-reporter=spec tests/browser/all.mjs &
+    wait $idle_build
+    make_each test-units
+    wait
+}
+
+test_extended() {
+    .ci/phase concurrent-tests
+    make_each_when_idle lint-java lint-go &
+    step 'the tests that mostly wait' run_tests 1 -P "^(?=$WAITING).*::alone::" &
+    step 'the concurrent tests' run_tests_nicely "$RUST_TEST_THREADS" -v ::alone::
+    wait $!
+
+    .ci/phase tests-alone
+    step 'the tests that run alone' run_tests 1 -P "^(?!$WAITING).*::alone::"
+
+    .ci/phase other-tests
+    make_each test-installer &
+    make_each test-batcher
+    wait
+}
+
 mkdir -p target
 : >target/test-phases.txt
 : >"$TEST_TIMES"
@@ -73,32 +111,7 @@ make_each build-tests
 wait
 program=$(find_test_program || true)
 
-.ci/phase concurrent-tests
-if [[ $tier = core ]]; then
-    make_each_when_idle build check-library &
-else
-    make_each_when_idle lint-java lint-go &
-fi
-step 'the concurrent tests' run_tests "$RUST_TEST_THREADS" -v ::alone::
-
-.ci/phase tests-alone
-if [[ $tier = core ]]; then
-    step 'the tests that run alone' run_tests 1 ::alone::
-else
-    step 'the tests that run alone' run_tests 1 -P "^(?!$WAITING).*::alone::"
-    step 'the tests that run in pairs' run_tests 2 -P "^(?=$WAITING).*::alone::"
-fi
-wait
-
-.ci/phase other-tests
-if [[ $tier = core ]]; then
-    make_each test-units &
-    step 'the browser tests' node --test-reporter=spec tests/browser/all.mjs
-else
-    make_each test-installer &
-    make_each test-batcher
-fi
-wait
+"test_$tier"
 
 .ci/phase
 echo "$(wc -l <"$TEST_TIMES") Rust tests ran. The slowest of ${TEST_TIMES#"$PWD"/}, in seconds:"
