@@ -181,19 +181,29 @@ fn the_results_have_the_rates_of_the_published_designs() {
     }
 }
 
+/// Returns the `report.json` of a published run, which must fit the schema.
+fn valid_report(run: &str) -> Value {
+    let validate = validator(serde_json::from_str(&read("docs/report.schema.json")).unwrap());
+    let report = serde_json::from_str(&read(format!("docs/results/{run}/report.json"))).unwrap();
+    assert_eq!(validate(&report), Ok(()), "{run}");
+    report
+}
+
 #[test]
 fn the_replicated_reports_fit_the_schema_and_are_from_one_commit() {
-    let validate = validator(serde_json::from_str(&read("docs/report.schema.json")).unwrap());
-    let mut commits = BTreeSet::new();
-    for run in REPLICATED_RUNS {
-        let report: Value =
-            serde_json::from_str(&read(format!("docs/results/{run}/report.json"))).unwrap();
-        assert_eq!(validate(&report), Ok(()), "{run}");
-
-        let commit = &report["environment"]["machine"]["commit"];
-        commits.insert(commit.as_str().unwrap().to_string());
-    }
+    let commits = BTreeSet::from(REPLICATED_RUNS.map(|run| {
+        let commit = &valid_report(run)["environment"]["machine"]["commit"];
+        commit.as_str().unwrap().to_string()
+    }));
     assert_eq!(commits.len(), 1, "{commits:?}");
+}
+
+#[test]
+fn the_published_fault_matrix_fits_the_schema() {
+    assert_ne!(
+        valid_report("faults")["faults"].as_array().unwrap().len(),
+        0
+    );
 }
 
 #[test]
