@@ -151,11 +151,14 @@ def servers(run: str) -> str:
         "etcdserver": "etcd",
     }
     versions = {
-        fact: re.split("[ -]", section[fact])[0]
+        products[fact]: re.split("[ -]", section[fact])[0]
         for section in report(run)["environment"].values()
         for fact in products.keys() & section.keys()
     }
-    return ", ".join(f"{product} {versions[fact]}" for fact, product in products.items() if fact in versions)
+    # A fault run has only the versions of the servers besides the database.
+    installed = report(run)["environment"].get("versions", {})
+    versions |= {product: installed[product.lower()] for product in products.values() if product.lower() in installed}
+    return ", ".join(f"{product} {versions[product]}" for product in products.values() if product in versions)
 
 
 def files(run: str) -> str:

@@ -1,4 +1,4 @@
-//! Recognizes an installed server that is too old for the service, without starting it.
+//! Finds the version of an installed server without starting it, and recognizes one that is too old for the service.
 
 use std::process::{Command, Stdio};
 
@@ -49,11 +49,14 @@ pub struct Outdated {
     remedy: String,
 }
 
+/// Returns the version of the installed server, unless it is unknown.
+pub fn installed(kind: &ServerKind) -> Option<String> {
+    Query::of(kind)?.run()
+}
+
 /// Returns `None` if the installed server is new enough, or if its version is unknown.
 pub fn outdated(kind: &ServerKind) -> Option<Outdated> {
-    let query = QUERIES
-        .iter()
-        .find(|it| it.kind.packages == kind.packages)?;
+    let query = Query::of(kind)?;
     let version = query.run()?;
     (!query.minimum.is_met_by(&version)).then(|| Outdated {
         version,
@@ -76,6 +79,10 @@ impl Query {
             minimum,
             package,
         }
+    }
+
+    fn of(kind: &ServerKind) -> Option<&'static Self> {
+        QUERIES.iter().find(|it| it.kind.packages == kind.packages)
     }
 
     fn run(&self) -> Option<String> {

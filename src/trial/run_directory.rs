@@ -26,6 +26,8 @@ pub const FAILED_SECTION: &str = "failed";
 pub const MATRIX_SECTION: &str = "matrix";
 /// The field of [`MATRIX_SECTION`] that holds the number of scenarios which the plan selected.
 pub const SCENARIOS_FIELD: &str = "scenarios";
+/// The section of `environment.json` that maps the other servers of a fault run to their versions.
+pub(crate) const VERSIONS_SECTION: &str = "versions";
 /// The field of the section `mariadb` that tells MariaDB from MySQL, which share that section.
 const PRODUCT_FIELD: &str = "product";
 /// In runs up to 0.5.0, the field of the section `mariadb` that names the product which was requested instead.

@@ -1,13 +1,15 @@
 //! Distributes the cells of a plan over testbeds and runs them.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use flashlock_document::progress::Progress;
 use flashlock_document::text::text;
 use flashlock_lab::server::DatabaseKind;
 use flashlock_lab::server::redis::REDIS;
-use flashlock_lab::{Lab, LabError};
+use flashlock_lab::{Lab, LabError, version};
+use flashlock_platform::facts::Facts;
 use futures::future::{LocalBoxFuture, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -16,7 +18,7 @@ use super::scenario::{CellRunner, setup};
 use super::{Cell, FaultPlan, Injection};
 use crate::definition::{RunConditions, Variant, servers_of};
 use crate::installed::Selection;
-use crate::run_directory::{begin, describe, planned_scenarios};
+use crate::run_directory::{VERSIONS_SECTION, begin, describe, planned_scenarios};
 
 /// The number of testbeds that run concurrently. They spend most of their time waiting for leases.
 const TESTBEDS_MAX: usize = 4;
@@ -63,6 +65,7 @@ pub fn run<'a>(plan: &'a FaultPlan, out: &'a Path) -> LocalBoxFuture<'a, Result<
         let lab = Lab::new()?;
         let mut environment = selection.environment();
         environment.extend([planned_scenarios(cells.len())]);
+        environment.insert(VERSIONS_SECTION, versions(&cells));
         describe(out, &[lab.start(server, &[]).await?], environment).await?;
         let runner = CellRunner::new(
             &lab,
@@ -88,6 +91,21 @@ pub fn run_cells<'a>(
         let runner = CellRunner::new(lab, database, conditions, Injection::Enabled);
         run_jobs(&runner, jobs(cells, out)).await
     })
+}
+
+/// Returns the versions of the servers that `cells` use besides the database. Their settings differ between cells.
+fn versions(cells: &[Cell]) -> Facts {
+    let mut kinds = BTreeMap::new();
+    for cell in cells {
+        kinds.extend(servers_of(cell.strategy).iter().map(|it| (it.name, *it)));
+        if cell.variant().is_some_and(Variant::needs_redis) {
+            kinds.insert(REDIS.name, &REDIS);
+        }
+    }
+    kinds
+        .into_iter()
+        .filter_map(|(name, kind)| Some((name.to_string(), version::installed(kind)?)))
+        .collect()
 }
 
 fn injection(plan: &FaultPlan) -> Injection {

@@ -260,6 +260,12 @@ fn an_oversell_on_mariadb_names_the_buyers_of_the_lost_updates() {
 
     let environment = &report_json(faults.dir.path())["environment"];
     assert_eq!(environment["mariadb"]["product"], "mariadb");
+    let versions = environment["versions"].as_object().unwrap();
+    assert_eq!(Vec::from_iter(versions.keys()), ["redis"]);
+    let printed = finish(Command::new("redis-server").arg("--version")).output;
+    let version = versions["redis"].as_str().unwrap();
+    assert!(printed.contains(&format!(" v={version} ")), "{printed}");
+
     let explanation = faults.row(scenarios[0])["checks"]["S1"]["says"].to_string();
     assert!(
         explanation.contains("rival0, rival1, rival2"),
