@@ -60,7 +60,7 @@ run_tests() {
     .ci/test-runner "$program" --test-threads "$1" --exact $names
 }
 
-run_tests_nicely() {
+run_tests_at_low_priority() {
     renice --priority 10 --pid "$BASHPID" >/dev/null
     run_tests "$@"
 }
@@ -85,7 +85,7 @@ test_extended() {
     .ci/phase concurrent-tests
     make_each_when_idle lint-java lint-go &
     step 'the tests that mostly wait' run_tests 1 -P "^(?=$WAITING).*::alone::" &
-    step 'the concurrent tests' run_tests_nicely "$RUST_TEST_THREADS" -v ::alone::
+    step 'the concurrent tests' run_tests_at_low_priority "$RUST_TEST_THREADS" -v ::alone::
     wait $!
 
     .ci/phase tests-alone

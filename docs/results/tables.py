@@ -155,7 +155,7 @@ def servers(run: str) -> str:
         for section in report(run)["environment"].values()
         for fact in products.keys() & section.keys()
     }
-    # A fault run has only the versions of the servers besides the database.
+    # A fault run lists the versions of Redis, ZooKeeper and etcd in a separate section.
     installed = report(run)["environment"].get("versions", {})
     versions |= {product: installed[product.lower()] for product in products.values() if product.lower() in installed}
     return ", ".join(f"{product} {versions[product]}" for product in products.values() if product in versions)
