@@ -41,7 +41,7 @@ help:
 	@echo '               Test audit, verify, the incidents, the examples and the long fault trials. CI runs this and make test'
 	@echo 'make test-topologies'
 	@echo '               Run the tests that need Maven, Go, conda-forge or the last release: MySQL, Kafka, k6, Compose,'
-	@echo '               generated clients and the rolling upgrade (about an hour after the builds)'
+	@echo '               generated clients and the rolling upgrade (up to two hours after the builds)'
 	@echo 'make test-browser'
 	@echo '               Run only the tests of the console, the demo and the HTML report in Chromium'
 	@echo 'make test-install'
